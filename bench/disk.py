@@ -46,6 +46,15 @@ def move_files(files, write):
     return time.monotonic() - begin
 
 
+def time_direct_io(snapshot, place):
+    """Seconds to write files like the shards of a snapshot to `place`, and to read the shards."""
+    shards = [path for path in snapshot.rglob("bulk/*") if path.name != "index"]
+    sizes = [path.stat().st_size // 4096 * 4096 for path in shards]
+    write = move_files([(place / f"direct-{number}", size) for number, size in enumerate(sizes)], True)
+    drop_pages(snapshot)
+    return write, move_files(list(zip(shards, sizes)), False)
+
+
 def measure(settings, place):
     environment, tool, log = start_workload(settings, place)
     os.sync()
@@ -53,11 +62,7 @@ def measure(settings, place):
     snapshot = pathlib.Path(json.loads(timed([*tool, "checkpoint", "b"], environment)[1])["path"])
     os.sync()
     checkpoint = time.monotonic() - begin
-    shards = [path for path in snapshot.rglob("bulk/*") if path.name != "index"]
-    sizes = [path.stat().st_size // 4096 * 4096 for path in shards]
-    write = move_files([(place / f"direct-{number}", size) for number, size in enumerate(sizes)], True)
-    drop_pages(snapshot)
-    read = move_files(list(zip(shards, sizes)), False)
+    write, read = time_direct_io(snapshot, place)
     restore, text = timed([*tool, "restore", "b", "--detach"], environment)
     wait_alive(json.loads(text)["pid"], log)
     timed([*tool, "stop", "b", "--timeout", "0"], environment)

@@ -2,12 +2,15 @@
 """Much device memory in a process that knows nothing of us: by the product and by hand."""
 
 import os
+import pathlib
 import shutil
+import sys
+import tempfile
 import threading
 import time
 
 from cases_cuda import gpu_memory, start_pattern, without_uuid
-from cases_models import compare, gone
+from cases_models import compare, gone, pause
 from classic import Classic
 from case import Snapshotctl, gpu_of, phases_text, process_tree, udp_ask, udp_is_bound
 
@@ -27,12 +30,9 @@ def memory_by(case, env, key, path):
     tool = Snapshotctl(case, env.snapshotctl, env.work / key)
     pid, before = start_pattern(case, env, tool, "memory", PORT, mib, ["--gpu-memory", path])
     tree = process_tree(pid)
-    left = tool.call("checkpoint", "memory", "--leave-running", "--keep-logs", seconds=150)
-    case.time("checkpoint, the source goes on", left["wall"])
-    case.time("for which it stood still", left["frozen_seconds"])
-    case.note("its phases", phases_text(left))
-    case.equal("the source after that", udp_ask(PORT, "check", 30), before)
-    tool.status("delete", left["id"], "--all-versions")
+    if path == "direct":
+        pause(case, tool, "memory")
+        case.equal("the source after that", udp_ask(PORT, "check", 30), before)
     taken = tool.call("checkpoint", "memory", seconds=150)
     case.time("checkpoint", taken["wall"])
     case.note("checkpoint phases", phases_text(taken))
@@ -56,7 +56,7 @@ class HostMemory:
     in use before, in GiB. A snapshot on a tmpfs counts as well."""
 
     def __enter__(self):
-        self.before = self.least = available_kib()
+        self.before = self.most = used_kib()
         self.ended = threading.Event()
         self.thread = threading.Thread(target=self.sample, daemon=True)
         self.thread.start()
@@ -64,38 +64,74 @@ class HostMemory:
 
     def sample(self):
         while not self.ended.wait(0.02):
-            self.least = min(self.least, available_kib())
+            self.most = max(self.most, used_kib())
 
     def __exit__(self, *_):
         self.ended.set()
         self.thread.join()
-        self.gib = (self.before - self.least) / (1 << 20)
+        self.gib = (self.most - self.before) / (1 << 20)
 
 
-def available_kib():
+def used_kib():
+    """The total of a virtual machine may grow, too."""
     with open("/proc/meminfo", encoding="ascii") as meminfo:
-        return next(int(line.split()[1]) for line in meminfo if line.startswith("MemAvailable:"))
+        sizes = {line.split()[0]: int(line.split()[1]) for line in meminfo}
+    return sizes["MemTotal:"] - sizes["MemAvailable:"]
+
+
+def round_trip(case, env, root, path, gib, between=None):
+    """Saves and restores device memory. Returns the seconds of both steps, and the most host
+    memory that each has used, in GiB."""
+    tool = Snapshotctl(case, env.snapshotctl, root)
+    try:
+        _, before = start_pattern(case, env, tool, "large", PORT + 6, gib << 10,
+                                  ["--gpu-memory", path])
+        with HostMemory() as saving:
+            taken = tool.call("checkpoint", "large", seconds=150)
+        case.time(f"checkpoint of {gib} GiB", taken["wall"])
+        case.note("checkpoint phases", phases_text(taken))
+        if between:
+            between(pathlib.Path(taken["path"]))
+        with HostMemory() as loading:
+            back = tool.call("restore", taken["id"], "--detach", seconds=150)
+        case.time("restore", back["wall"])
+        case.note("restore phases", phases_text(back))
+        case.equal("the same bytes on the device", without_uuid(udp_ask(PORT + 6, "check", 30)),
+                   without_uuid(before))
+        case.processes.end(back["pid"])
+    finally:
+        shutil.rmtree(root, ignore_errors=True)
+    return (taken["wall"], back["wall"]), (saving.gib, loading.gib)
+
+
+def case_large(case, env):
+    """Most of the host's memory: only the snapshot fits, and no other copy."""
+    gib = 100
+    _, (saving, loading) = round_trip(case, env, env.work / "large", "direct", gib)
+    case.check("no copy in host memory", saving < gib * 1.1 and loading < gib * 0.1,
+               f"{saving - gib:.1f} and {loading:.1f} GiB beside the snapshot")
 
 
 def case_host_memory(case, env):
-    """Half of the machine's memory: a second copy of it would not fit."""
-    gib = int(available_kib() / (1 << 20) * 0.5)
-    tool = Snapshotctl(case, env.snapshotctl, env.work / "host-memory")
-    _, before = start_pattern(case, env, tool, "large", PORT + 6, gib << 10,
-                              ["--gpu-memory", "driver"])
-    with HostMemory() as used:
-        taken = tool.call("checkpoint", "large", seconds=150)
-    case.time("checkpoint", taken["wall"])
-    case.check("no second copy during the checkpoint", used.gib < gib * 1.15,
-               f"{used.gib:.1f} GiB for {gib} GiB of device memory")
-    with HostMemory() as used:
-        back = tool.call("restore", taken["id"], "--detach", seconds=150)
-    case.time("restore", back["wall"])
-    case.note("more host memory for the restore", f"{used.gib:.1f} GiB beside the snapshot")
-    case.equal("the same bytes on the device", without_uuid(udp_ask(PORT + 6, "check", 30)),
-               without_uuid(before))
-    case.processes.end(back["pid"])
-    shutil.rmtree(tool.root, ignore_errors=True)
+    """The driver makes one copy in host memory. The snapshot would be another one on a tmpfs."""
+    gib = min(64, (shutil.disk_usage(env.options.disk).free >> 30) - 4)
+    root = pathlib.Path(tempfile.mkdtemp(prefix="gpu-cases-", dir=env.options.disk))
+    _, (saving, loading) = round_trip(case, env, root, "driver", gib)
+    case.check("no second copy in host memory", max(saving, loading) < gib * 1.15,
+               f"{saving:.1f} and {loading:.1f} GiB for {gib} GiB of device memory")
+
+
+def case_disk(case, env):
+    """A snapshot on a disk, beside direct I/O of the same bytes (bench/disk.py)."""
+    sys.path.append(str(env.source / "bench"))
+    from disk import time_direct_io  # pylint: disable=import-outside-toplevel
+
+    root = pathlib.Path(tempfile.mkdtemp(prefix="gpu-cases-", dir=env.options.disk))
+    direct = []
+    times, _ = round_trip(case, env, root, "direct", min(16, env.options.memory_gib),
+                          lambda snapshot: direct.extend(time_direct_io(snapshot, root)))
+    for step, ours, theirs in zip(("checkpoint", "restore"), times, direct):
+        case.note(f"{step} / direct I/O", f"{ours:.2f} s / {theirs:.2f} s = {ours / theirs:.2f}")
 
 
 def case_threads(case, env):

@@ -33,7 +33,7 @@ def compare(case, env, key, checkpoint, restore):
         return
     for label, classic, mine in (("checkpoint", checkpoint, ours["checkpoint"]),
                                  ("restore to answer", restore, ours["restore"])):
-        case.note(f"ratio: {label}", f"{classic:.2f} s / {mine:.2f} s = {classic / mine:.1f}x")
+        case.note(f"{key}: {label}", f"{classic:.2f} s / {mine:.2f} s = {classic / mine:.1f}x")
 
 
 # --- PyTorch -------------------------------------------------------------------
@@ -71,23 +71,48 @@ def llama_same(case, before):
 
 
 def case_llama(case, env):
+    env.results["llama"] = llama_by(case, env, "direct")
+
+
+def case_llama_driver(case, env):
+    env.results["llama-driver"] = llama_by(case, env, "driver")
+
+
+def case_llama_modes(case, env):
+    for mode in ("expandable", "graph", "compile"):
+        case.note("mode", mode)
+        llama_by(case, env, "direct", "--mode", mode)
+
+
+def pause(case, tool, name, *options):
+    """A checkpoint after which the source continues."""
+    left = tool.call("checkpoint", name, "--leave-running", *options, seconds=150)
+    case.time("checkpoint, the source continues", left["wall"])
+    case.time("frozen meanwhile", left["frozen_seconds"])
+    case.note("its phases", phases_text(left))
+    tool.status("delete", left["id"], "--all-versions")
+
+
+def llama_by(case, env, path, *options):
     env.models_warm()
     tool = Snapshotctl(case, env.snapshotctl, env.work / "llama")
     start = time.monotonic()
-    server = tool.run("llama", *llama_argv(env))
+    server = tool.run("llama", *llama_argv(env), *options, options=["--gpu-memory", path])
     before = llama_ready(case, start, server)
     tree = process_tree(server.pid)
+    if path == "direct":
+        pause(case, tool, "llama")
+        llama_same(case, before)
     taken = tool.call("checkpoint", "llama", seconds=120)
     case.time("checkpoint", taken["wall"])
     case.note("checkpoint phases", phases_text(taken))
     case.note("snapshot", f"{taken['bytes'] / 1e9:.2f} GB")
     gone(case, tree)
-    times = []
-    for label in ("restore", "restore again"):
-        times.append(llama_restore(case, tool, taken["id"], label, before))
-    env.results["llama"] = {"checkpoint": taken["wall"], "restore": times[0]}
+    times = [llama_restore(case, tool, taken["id"], label, before)
+             for label in ("restore", "restore again")]
     case.check("verify", tool.status("verify", taken["id"], seconds=120) == 0)
     tool.status("delete", taken["id"], "--all-versions")
+    return {"checkpoint": taken["wall"], "restore": times[0]}
 
 
 def llama_restore(case, tool, snapshot, label, before):
@@ -125,6 +150,7 @@ def case_llama_classic(case, env):
     case.processes.end(classic.pid)
     shutil.rmtree(classic.folder, ignore_errors=True)
     compare(case, env, "llama", checkpoint, restore)
+    compare(case, env, "llama-driver", checkpoint, restore)
 
 
 # --- vLLM ----------------------------------------------------------------------
@@ -150,7 +176,7 @@ class Vllm:
     def argv(self):
         return [self.env.python, "-m", "vllm.entrypoints.cli.main", "serve", self.model,
                 "--served-model-name", "model", "--load-format", "dummy", "--seed", 0,
-                "--max-model-len", 4096, "--gpu-memory-utilization", 0.3,
+                "--max-model-len", 4096, "--gpu-memory-utilization", self.env.options.vllm_share,
                 "--host", "127.0.0.1", "--port", VLLM_PORT,
                 # A cached prefix is computed by other kernels: other roundings, other tokens.
                 "--no-enable-prefix-caching", *self.env.options.vllm_option]
@@ -208,6 +234,8 @@ def vllm_with_snapshotctl(case, env, vllm):
     tree = process_tree(server.pid)
     case.note("processes", f"{len(tree)}, {len(gpu_pids() & set(tree))} on the GPU")
     tcp = connections_option(case, tool, "vllm")
+    pause(case, tool, "vllm", *tcp)
+    vllm.same("the source", vllm.answer(), before)
     taken = tool.call("checkpoint", "vllm", *tcp, seconds=180)
     case.time("checkpoint", taken["wall"])
     case.note("checkpoint phases", phases_text(taken))

@@ -35,6 +35,26 @@ def model_make(size: str, device: str, seed: int) -> LlamaForCausalLM:
         return LlamaForCausalLM(config).eval()
 
 
+class Replayed(torch.nn.Module):
+    """A part of the model that a captured CUDA graph computes for each new token."""
+
+    def __init__(self, part: torch.nn.Module, width: int):
+        super().__init__()
+        self.part, self.graph = part, torch.cuda.CUDAGraph()
+        with torch.inference_mode():
+            self.input = torch.zeros(1, 1, width, device="cuda")
+            part(self.input)  # libraries can't initialize themselves during a capture
+            with torch.cuda.graph(self.graph):
+                self.output = part(self.input)
+
+    def forward(self, value: torch.Tensor) -> torch.Tensor:
+        if value.shape != self.input.shape:
+            return self.part(value)
+        self.input.copy_(value)
+        self.graph.replay()
+        return self.output
+
+
 @torch.inference_mode()
 def greedy(model: LlamaForCausalLM, ids: list[int], count: int) -> list[int]:
     tokens, cache = [], None
@@ -83,8 +103,19 @@ def main() -> None:
     parser.add_argument("--size", choices=SIZES, default="8b")
     parser.add_argument("--device", default="cuda")
     parser.add_argument("--seed", type=int, default=20)
+    parser.add_argument("--mode", choices=("eager", "expandable", "graph", "compile"), default="eager",
+                        help="graph and compile apply to the feed-forward part of each layer")
     options = parser.parse_args()
+    if options.mode == "expandable":
+        torch.cuda.memory._set_allocator_settings("expandable_segments:True")
     model = model_make(options.size, options.device, options.seed)
+    for layer in model.model.layers:
+        if options.mode == "graph":
+            layer.mlp = Replayed(layer.mlp, model.config.hidden_size)
+        if options.mode == "compile":
+            layer.mlp.compile()
+    if options.mode == "expandable":
+        assert any(segment["is_expandable"] for segment in torch.cuda.memory_snapshot())
     count = sum(parameter.numel() for parameter in model.parameters())
     print(f"{count} parameters on {model.device}", flush=True)
     serve(model, options.port)

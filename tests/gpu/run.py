@@ -40,11 +40,15 @@ CASES = {
     "other-gpu-auto": (cases_cuda.case_other_gpu_auto, 120, 0),
     "memory": (cases_memory.case_memory, 240, 80),
     "memory-driver": (cases_memory.case_memory_driver, 240, 80),
+    "large": (cases_memory.case_large, 120, 108),
     "host-memory": (cases_memory.case_host_memory, 240, 100),
+    "disk": (cases_memory.case_disk, 120, 24),
     "threads": (cases_memory.case_threads, 200, 32),
     "again": (cases_memory.case_again, 400, 2),
     "memory-classic": (cases_memory.case_memory_classic, 200, 80),
     "llama": (cases_models.case_llama, 150, 48),
+    "llama-driver": (cases_models.case_llama_driver, 150, 48),
+    "llama-modes": (cases_models.case_llama_modes, 300, 48),
     "llama-classic": (cases_models.case_llama_classic, 180, 48),
     "turns": (cases_turns.case_turns, 400, 48),
     "turns-classic": (cases_turns.case_turns_classic, 120, 48),
@@ -53,7 +57,8 @@ CASES = {
     "frameworks": (cases_frameworks.case_frameworks, 240, 8),
     "vllm": (cases_models.case_vllm, 560, 100),
 }
-SLOW = ("host-memory", "overhead", "ranks", "rules", "suite", "threads", "vllm")
+SLOW = ("disk", "host-memory", "large", "llama-driver", "llama-modes", "overhead",
+        "ranks", "rules", "suite", "threads", "vllm")
 BY_DEFAULT = [name for name in CASES if name not in SLOW]
 CUDA_PROGRAMS = ["counter", "pattern"]
 C_PROGRAMS = ["pretouch", "without-io-uring"]
@@ -73,6 +78,8 @@ def options_from_command_line():
     add("--work", type=pathlib.Path,
         help="folder for snapshots and images, best in memory; default: a tmpfs of our own")
     add("--work-gib", default=110, type=int, help="the size of that tmpfs")
+    add("--disk", default="/var/tmp", type=pathlib.Path,
+        help="folder on a disk, for the cases disk and host-memory")
     add("--scratch", type=pathlib.Path, help="folder for caches and programs, kept if given")
     add("--programs", type=pathlib.Path, help="folder with counter, pattern, … already built")
     add("--touch-gib", type=int, help="memory to touch before timing (0: none)")
@@ -85,6 +92,7 @@ def options_from_command_line():
         help="folder with vllm.1 … vllm.N, pieces of a tar.xz whose one folder, site, holds vLLM "
              "and what it needs; $STASIS_KIT")
     add("--vllm-site", type=pathlib.Path, help="the same, already unpacked")
+    add("--vllm-share", default=0.3, type=float, help="of the GPU's memory that vLLM reserves")
     add("--vllm-option", action="append", default=[], help="one more word for vllm serve")
     add("--with-classic", action="store_true", help="vllm by hand as well")
     options = parser.parse_args()
