@@ -8,6 +8,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "cuda/huge-pages.h"
 
 enum { SETTING_MAXIMUM = 256 };
 
@@ -15,8 +16,7 @@ bool huge_pages_on_request(void)
 {
     CLEANUP(free_ptr) char *setting = NULL;
 
-    return file_read(AT_FDCWD, "/sys/kernel/mm/transparent_hugepage/enabled", SETTING_MAXIMUM,
-                     &setting, NULL) == 0 &&
+    return file_read(AT_FDCWD, HUGE_PAGES_SETTING, SETTING_MAXIMUM, &setting, NULL) == 0 &&
            strstr(setting, "[madvise]");
 }
 

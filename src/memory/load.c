@@ -17,11 +17,13 @@
 #include "copy/helper.h"
 #include "copy/parallel.h"
 #include "criu/images/memory.h"
+#include "cuda/huge-pages.h"
 #include "memory/huge-pages.h"
 #include "proc/process.h"
 
 enum {
-    SLICE_EXTENTS = 16, /* extents that a thread takes from the queue at a time */
+    SLICE_EXTENTS = 16,             /* extents that a thread takes from the queue at a time */
+    HUGE_PAGES_MINIMUM = 256 << 20, /* for less memory, the machine's setting stays as it is */
 };
 
 struct destination {
@@ -48,6 +50,7 @@ struct loading {
     struct destination *destinations;
     size_t count;
     uint64_t total;
+    bool collapses; /* the threads ask for huge pages themselves (copy/collapse.h) */
     atomic_uint_least64_t next, done;
 };
 
@@ -232,7 +235,7 @@ static int load_slice(struct loading *loading, const struct extent *extents, siz
                       struct open_process *open_process, char *buffer, bool reports,
                       struct error *error)
 {
-    int r = prepare_pages(loading, extents, count, open_process, error);
+    int r = loading->collapses ? prepare_pages(loading, extents, count, open_process, error) : 0;
 
     for (size_t i = 0; r == 0 && i < count; i++) {
         r = load_extent(loading, &extents[i], open_process, buffer, error);
@@ -274,7 +277,6 @@ static void free_destinations(struct loading *loading)
 static int find_destinations(struct loading *loading, struct error *error)
 {
     const struct memory_load *load = loading->load;
-    bool on_request = copy_threads(0) <= COLLAPSE_THREADS_MAXIMUM && huge_pages_on_request();
 
     loading->destinations = calloc(load->count + 1, sizeof *loading->destinations);
     if (!loading->destinations)
@@ -291,7 +293,6 @@ static int find_destinations(struct loading *loading, struct error *error)
         *destination = (struct destination){.pid = load->processes[i].pid,
                                             .start_time = load->processes[i].start_time,
                                             .owner = (uint64_t)load->processes[i].inner};
-        atomic_init(&destination->small_pages, !on_request);
         r = criu_images_writable_memory(load->images, load->processes[i].inner, &destination->areas,
                                         &destination->count, error);
         if (r < 0)
@@ -301,11 +302,58 @@ static int find_destinations(struct loading *loading, struct error *error)
     return 0;
 }
 
+/* Allocates one small page at an address within an extent. */
+static int touch_extent(const struct loading *loading, struct extent extent, uint64_t address,
+                        struct open_process *open_process, struct error *error)
+{
+    struct destination *destination = find_destination(loading, &extent);
+    int r;
+
+    if (!destination) /* load_extent() reports it */
+        return 0;
+    extent.start = address;
+    extent.length = 1;
+    r = verify_process(open_process, destination, error);
+    return r < 0 ? r : write_process_memory(destination, &extent, "", error);
+}
+
+/*
+ * With the setting "always", the first write to each aligned 2 MiB allocates all of them. So a
+ * process with sparse memory could need many times more than before. But the kernel does not do
+ * that where a small page exists, so one is allocated on both sides of each gap in the data.
+ */
+static int keep_gaps_unallocated(const struct loading *loading, struct error *error)
+{
+    CLEANUP(close_open_process) struct open_process open_process = {.pidfd = -1};
+    struct extent extent, previous = {.length = 0};
+    struct extent_cursor cursor;
+    int r;
+
+    extent_cursor_slice(loading->index, 0, UINT64_MAX, &cursor);
+    while ((r = extent_cursor_next(&cursor, &extent, error)) >= 0) {
+        bool more = r > 0 && extent.kind == EXTENT_PROCESS;
+        uint64_t end = previous.start + previous.length;
+        bool gap = !more || extent.owner != previous.owner || extent.start != end;
+
+        if (more && extent.form == EXTENT_ZERO)
+            continue;
+        r = gap && end % HUGE_PAGE ? touch_extent(loading, previous, end - 1, &open_process, error)
+                                   : 0;
+        if (r == 0 && gap && more && extent.start % HUGE_PAGE)
+            r = touch_extent(loading, extent, extent.start, &open_process, error);
+        if (r < 0 || !more)
+            break;
+        previous = extent;
+    }
+    return r;
+}
+
 static int run_memory_load(void *context, const struct progress *progress, struct error *error)
 {
     struct loading *loading = context;
 
     loading->progress = progress;
+    loading->collapses = copy_threads(0) <= COLLAPSE_THREADS_MAXIMUM && huge_pages_on_request();
     return parallel_run(bulk_threads(loading->load->bulk), load_slices, loading, error);
 }
 
@@ -328,13 +376,24 @@ int memory_load(const struct memory_load *load, const struct progress *progress,
 {
     CLEANUP(free_destinations)
     struct loading loading = {.load = load, .index = bulk_index(load->bulk)};
+    CLEANUP(huge_pages_end) struct leaf huge_pages = LEAF_INIT;
     int r = count_memory(loading.index, &loading.total, error);
 
     if (r < 0 || loading.total == 0)
         return r;
     r = find_destinations(&loading, error);
-    if (r == 0)
-        r = helper_run(run_memory_load, &loading, progress, error);
+    if (r < 0)
+        return r;
+    /* Huge pages are filled faster, and the CUDA driver reads and frees them faster. */
+    if (load->may_enable_huge_pages && loading.total >= HUGE_PAGES_MINIMUM &&
+        huge_pages_on_request()) {
+        r = keep_gaps_unallocated(&loading, error);
+        if (r < 0)
+            return r;
+        huge_pages = huge_pages_begin(HUGE_PAGES_SETTING);
+        (void)huge_pages; /* its end matters */
+    }
+    r = helper_run(run_memory_load, &loading, progress, error);
     if (r == 0)
         progress_update(progress, loading.total, loading.total);
     return r;

@@ -15,6 +15,8 @@ struct memory_load {
     int images; /* directory of CRIU's images: they say which memory a process has */
     const struct memory_process *processes; /* the restored processes */
     size_t count;
+    /* The machine's setting for huge pages may change meanwhile (cuda/huge-pages.h). */
+    bool may_enable_huge_pages;
 };
 
 /* Returns when all memory is in place. Errors: "snapshot-damaged", "snapshot-read",

@@ -46,7 +46,8 @@ int restore_load_memory(struct restore *restore, pid_t inside, struct error *err
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     CLEANUP(free_ptr) struct memory_process *processes = NULL;
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
-    struct memory_load load = {.images = restore->images};
+    struct memory_load load = {.images = restore->images,
+                               .may_enable_huge_pages = restore->gpus.group.count > 0};
     const struct progress progress = phases_progress(restore->options->reporter);
     int r;
 
