@@ -27,6 +27,7 @@ protobuf_c = dependency('libprotobuf-c')
 xxhash = dependency('libxxhash')
 lz4 = dependency('liblz4')
 zstd = dependency('libzstd')
+uring = dependency('liburing')
 seccomp = dependency('libseccomp')
 # The part of libarchive that reads and writes a tar is small; the shared one brings 15 libraries along,
 # which take longer to load than most commands run.

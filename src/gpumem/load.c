@@ -293,7 +293,7 @@ static int send_vaults(const struct device_load *load, struct error *error)
 static int load_memory(void *context, const struct progress *progress, struct error *error)
 {
     struct device_load *load = context;
-    unsigned processors = copy_threads(0);
+    unsigned threads = bulk_threads(load->bulk);
     int r;
 
     /* With one hardware queue instead of eight, the driver creates a context in half the time. A
@@ -308,7 +308,7 @@ static int load_memory(void *context, const struct progress *progress, struct er
                                       .find = locate_loaded_extent,
                                       .context = load,
                                       .progress = progress};
-    load->threads = processors > 2 * PROCESSORS_LEFT ? processors - PROCESSORS_LEFT : processors;
+    load->threads = threads > 2 * PROCESSORS_LEFT ? threads - PROCESSORS_LEFT : threads;
     load->processes = allocate((load->count + 1) * sizeof *load->processes);
     for (size_t i = 0; r == 0 && i < load->count; i++)
         r = plan_process(load, i, error);

@@ -140,7 +140,7 @@ unsigned bulk_threads(const struct bulk *bulk)
     unsigned threads = copy_threads(0);
 
     for (size_t i = 0; threads < DISK_THREADS && i < bulk->count; i++) {
-        if (bulk->sizes[i] > 0 && direct_reader_applies(bulk->direct, i, bulk->sizes[i] / 2))
+        if (bulk->sizes[i] > 0 && direct_reader_applies(bulk->direct, i, bulk->sizes[i] - 1))
             return DISK_THREADS;
     }
     return threads;
@@ -212,46 +212,57 @@ static int check_digest(const struct extent *extent, const void *data, struct er
     return 0;
 }
 
-static int read_checked(const struct bulk *bulk, const struct extent *extent, void *buffer,
-                        struct error *error)
+int bulk_direct_shard(const struct bulk *bulk, const struct extent *extent)
 {
-    size_t length = extent_padded(extent);
-    int r = 0;
-
-    if (!direct_reader_read(bulk->direct, extent->shard, extent->offset, buffer, length))
-        r = read_stored(bulk, extent, 0, buffer, length, error);
-    return r < 0 ? r : check_digest(extent, buffer, error);
+    return direct_reader_choose(bulk->direct, extent->shard, extent->offset, extent_padded(extent));
 }
 
-static int read_compressed(const struct bulk *bulk, const struct extent *extent, void *buffer,
-                           struct error *error)
+int bulk_decode_extent(const struct extent *extent, const void *blocks, void *buffer,
+                       const void **ret_data, struct error *error)
 {
-    CLEANUP(free_ptr) char *packed = aligned_alloc(EXTENT_ALIGNMENT, extent_padded(extent));
-    int r;
+    int r = check_digest(extent, blocks, error);
 
-    if (!packed)
-        return error_set(error, "out-of-memory", ENOMEM, "No memory for compressed data");
-    r = read_checked(bulk, extent, packed, error);
     if (r < 0)
         return r;
-    r = compression_unpack(extent->form == EXTENT_LZ4 ? COMPRESSION_LZ4 : COMPRESSION_ZSTD, packed,
-                           extent->stored, buffer, extent->length);
+    if (extent->form != EXTENT_PLAIN)
+        r = compression_unpack(extent->form == EXTENT_LZ4 ? COMPRESSION_LZ4 : COMPRESSION_ZSTD,
+                               blocks, extent->stored, buffer, extent->length);
     if (r == -ENOMEM)
         return error_set(error, "out-of-memory", r, "No memory to decompress data");
-    return r < 0
-               ? report_extent_error(extent, "snapshot-damaged", 0, "can't be decompressed", error)
-               : 0;
+    if (r < 0)
+        return report_extent_error(extent, "snapshot-damaged", 0, "can't be decompressed", error);
+    *ret_data = extent->form == EXTENT_PLAIN ? blocks : buffer;
+    return 0;
+}
+
+/* `direct`: the result of bulk_direct_shard(). */
+static int read_and_decode(const struct bulk *bulk, const struct extent *extent, int direct,
+                           void *buffer, const void **ret_data, struct error *error)
+{
+    size_t length = extent_padded(extent);
+    CLEANUP(free_ptr) void *packed = NULL;
+    void *blocks = buffer;
+    int r = 0;
+
+    if (extent->form != EXTENT_PLAIN)
+        blocks = packed = aligned_alloc(EXTENT_ALIGNMENT, length);
+    if (!blocks)
+        return error_set(error, "out-of-memory", ENOMEM, "No memory for compressed data");
+    if (direct < 0 || pread(direct, blocks, length, (off_t)extent->offset) != (ssize_t)length)
+        r = read_stored(bulk, extent, 0, blocks, length, error);
+    return r < 0 ? r : bulk_decode_extent(extent, blocks, buffer, ret_data, error);
 }
 
 int bulk_read_extent(const struct bulk *bulk, const struct extent *extent, void *buffer,
                      struct error *error)
 {
+    const void *data;
+
     if (extent->form == EXTENT_ZERO) {
         memset(buffer, 0, extent->length);
         return 0;
     }
-    return extent->form == EXTENT_PLAIN ? read_checked(bulk, extent, buffer, error)
-                                        : read_compressed(bulk, extent, buffer, error);
+    return read_and_decode(bulk, extent, bulk_direct_shard(bulk, extent), buffer, &data, error);
 }
 
 /* A read error in a mapping kills the process (SIGBUS). A tmpfs has no read errors, except beyond
@@ -274,14 +285,13 @@ void bulk_map_shards(struct bulk *bulk)
     }
 }
 
-int bulk_view_extent(const struct bulk *bulk, const struct extent *extent, void *buffer,
+int bulk_view_extent(const struct bulk *bulk, const struct extent *extent, int direct, void *buffer,
                      const void **ret_data, struct error *error)
 {
     const char *map = bulk->maps && extent->form == EXTENT_PLAIN ? bulk->maps[extent->shard] : NULL;
 
-    *ret_data = map ? map + extent->offset : buffer;
-    return map ? check_digest(extent, *ret_data, error)
-               : bulk_read_extent(bulk, extent, buffer, error);
+    return map ? bulk_decode_extent(extent, map + extent->offset, buffer, ret_data, error)
+               : read_and_decode(bulk, extent, direct, buffer, ret_data, error);
 }
 
 int bulk_check_extent(const struct bulk *bulk, const struct extent *extent, struct error *error)

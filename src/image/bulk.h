@@ -43,9 +43,18 @@ int bulk_read_extent(const struct bulk *bulk, const struct extent *extent, void 
 /* Maps the shards on a tmpfs, so that bulk_view_extent() needn't copy their data. */
 void bulk_map_shards(struct bulk *bulk);
 
-/* Like bulk_read_extent(), but `ret_data` may be in a mapped shard instead of `buffer`. */
-int bulk_view_extent(const struct bulk *bulk, const struct extent *extent, void *buffer,
+/* The steps of bulk_read_extent(), for extents that are not zero. The first one returns a
+ * descriptor of the shard with O_DIRECT, or -1 (image/direct-reader.h). Call it once for each
+ * extent. */
+int bulk_direct_shard(const struct bulk *bulk, const struct extent *extent);
+
+/* Reads, verifies and decompresses. `ret_data` is `buffer`, or in a mapped shard. */
+int bulk_view_extent(const struct bulk *bulk, const struct extent *extent, int direct, void *buffer,
                      const void **ret_data, struct error *error);
+
+/* Verifies and decompresses blocks that the caller has read. `ret_data` is `blocks` or `buffer`. */
+int bulk_decode_extent(const struct extent *extent, const void *blocks, void *buffer,
+                       const void **ret_data, struct error *error);
 
 /* Reads bytes of a shard without verification. `ret_length` is less than `length` only at the end
  * of the shard. "snapshot-read". */

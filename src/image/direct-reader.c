@@ -48,21 +48,22 @@ struct direct_reader *direct_reader_new(const int *shards, size_t count)
 }
 
 /* A read with RWF_NOWAIT would show the same as mincore(2), but start a readahead. */
-bool direct_reader_applies(const struct direct_reader *reader, size_t shard, uint64_t offset)
+bool page_is_cached(int fd, uint64_t offset)
 {
     const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    void *map = mmap(NULL, page, PROT_NONE, MAP_SHARED, fd, (off_t)(offset / page * page));
     unsigned char cached = 1;
-    void *map;
 
-    if (reader->shards[shard] < 0)
-        return false;
-    map = mmap(NULL, page, PROT_NONE, MAP_SHARED, reader->shards[shard],
-               (off_t)(offset / page * page));
     if (map == MAP_FAILED)
-        return false;
+        return true;
     (void)mincore(map, page, &cached);
     (void)munmap(map, page);
-    return !(cached & 1);
+    return cached & 1;
+}
+
+bool direct_reader_applies(const struct direct_reader *reader, size_t shard, uint64_t offset)
+{
+    return reader->shards[shard] >= 0 && !page_is_cached(reader->shards[shard], offset);
 }
 
 /* Counts a read. Once the disk was too slow, the answer stays false. */
@@ -77,12 +78,12 @@ static bool disk_keeps_up(struct direct_reader *reader, size_t length)
     return !atomic_load(&reader->slow);
 }
 
-bool direct_reader_read(struct direct_reader *reader, size_t shard, uint64_t offset, void *buffer,
-                        size_t length)
+int direct_reader_choose(struct direct_reader *reader, size_t shard, uint64_t offset, size_t length)
 {
-    return disk_keeps_up(reader, length) && length >= DIRECT_MINIMUM &&
-           direct_reader_applies(reader, shard, offset + length / 2) &&
-           pread(reader->shards[shard], buffer, length, (off_t)offset) == (ssize_t)length;
+    bool direct = disk_keeps_up(reader, length) && length >= DIRECT_MINIMUM &&
+                  direct_reader_applies(reader, shard, offset + length / 2);
+
+    return direct ? reader->shards[shard] : -1;
 }
 
 void direct_reader_free(struct direct_reader *reader)

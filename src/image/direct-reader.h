@@ -14,16 +14,20 @@
 
 struct direct_reader;
 
+/* Returns whether the page cache has the data at this offset of a file; true if that is unknown. */
+bool page_is_cached(int fd, uint64_t offset);
+
 /* `shards`: descriptors, or negative numbers for missing files. They remain the caller's. */
 struct direct_reader *direct_reader_new(const int *shards, size_t count);
 
 /* Returns whether the data at this offset is on a local disk, and not in the page cache. */
 bool direct_reader_applies(const struct direct_reader *reader, size_t shard, uint64_t offset);
 
-/* Reads whole blocks. Several threads may do that at the same time. False: the caller has to read
- * them in the ordinary way, which also reports errors of the disk. */
-bool direct_reader_read(struct direct_reader *reader, size_t shard, uint64_t offset, void *buffer,
-                        size_t length);
+/* Decides how to read whole blocks. Returns a descriptor with O_DIRECT, which belongs to the
+ * reader, or -1 if the page cache is better. Several threads may call this at the same time. After
+ * a failed direct read, the caller reads in the ordinary way, which reports errors of the disk. */
+int direct_reader_choose(struct direct_reader *reader, size_t shard, uint64_t offset,
+                         size_t length);
 
 /* `reader` may be NULL. */
 void direct_reader_free(struct direct_reader *reader);

@@ -18,6 +18,7 @@
 #include "copy/parallel.h"
 #include "criu/images/memory.h"
 #include "cuda/huge-pages.h"
+#include "image/read-queue.h"
 #include "memory/huge-pages.h"
 #include "proc/process.h"
 
@@ -148,10 +149,11 @@ static int verify_process(struct open_process *open_process, struct destination 
 }
 
 static int load_extent(struct loading *loading, const struct extent *extent,
-                       struct open_process *open_process, char *buffer, struct error *error)
+                       struct open_process *open_process, struct read_queue *queue,
+                       struct error *error)
 {
     struct destination *destination = find_destination(loading, extent);
-    const void *data = buffer;
+    const void *data;
     int r;
 
     if (!destination) {
@@ -160,11 +162,10 @@ static int load_extent(struct loading *loading, const struct extent *extent,
         (void)error_set(error, "snapshot-extents", 0, "No restored process has %s", name);
         return -EBADMSG;
     }
-    if (extent->form == EXTENT_ZERO) /* a new mapping already reads as zero */
-        return 0;
-    r = bulk_view_extent(loading->load->bulk, extent, buffer, &data, error);
-    if (r == 0)
-        r = verify_process(open_process, destination, error);
+    r = read_queue_next(queue, &data, error);
+    if (r < 0 || !data) /* a new mapping already reads as zero */
+        return r;
+    r = verify_process(open_process, destination, error);
     return r < 0 ? r : write_process_memory(destination, extent, data, error);
 }
 
@@ -232,13 +233,14 @@ static int read_slice(const struct loading *loading, uint64_t first, struct exte
 }
 
 static int load_slice(struct loading *loading, const struct extent *extents, size_t count,
-                      struct open_process *open_process, char *buffer, bool reports,
+                      struct open_process *open_process, struct read_queue *queue, bool reports,
                       struct error *error)
 {
     int r = loading->collapses ? prepare_pages(loading, extents, count, open_process, error) : 0;
 
+    read_queue_set(queue, extents, count);
     for (size_t i = 0; r == 0 && i < count; i++) {
-        r = load_extent(loading, &extents[i], open_process, buffer, error);
+        r = load_extent(loading, &extents[i], open_process, queue, error);
         (void)atomic_fetch_add(&loading->done, extents[i].length);
         if (r == 0 && reports)
             r = report_progress(loading, error);
@@ -249,20 +251,18 @@ static int load_slice(struct loading *loading, const struct extent *extents, siz
 static int load_slices(void *context, unsigned index, const atomic_bool *stop, struct error *error)
 {
     struct loading *loading = context;
-    CLEANUP(free_ptr) char *buffer = aligned_alloc(COPY_ALIGNMENT, EXTENT_STORED_MAXIMUM);
+    CLEANUP(free_read_queue) struct read_queue *queue = NULL;
     CLEANUP(close_open_process) struct open_process open_process = {.pidfd = -1};
     struct extent extents[SLICE_EXTENTS + 1];
-    int r = 0;
+    int r = read_queue_new(loading->load->bulk, &queue, error);
 
-    if (!buffer)
-        return error_set(error, "out-of-memory", ENOMEM, "Can't allocate a buffer for copying");
     while (r == 0 && !atomic_load(stop)) {
         uint64_t first = atomic_fetch_add(&loading->next, SLICE_EXTENTS);
         int count = first < loading->index->count ? read_slice(loading, first, extents, error) : 0;
 
         if (count <= 0)
             return count;
-        r = load_slice(loading, extents, (size_t)count, &open_process, buffer, index == 0, error);
+        r = load_slice(loading, extents, (size_t)count, &open_process, queue, index == 0, error);
     }
     return r;
 }
@@ -354,7 +354,7 @@ static int run_memory_load(void *context, const struct progress *progress, struc
 
     loading->progress = progress;
     loading->collapses = copy_threads(0) <= COLLAPSE_THREADS_MAXIMUM && huge_pages_on_request();
-    return parallel_run(bulk_threads(loading->load->bulk), load_slices, loading, error);
+    return parallel_run(read_queue_threads(loading->load->bulk), load_slices, loading, error);
 }
 
 /* Adds up the memory of processes, which comes first in the index. */

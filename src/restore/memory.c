@@ -54,6 +54,7 @@ int restore_load_memory(struct restore *restore, pid_t inside, struct error *err
     if (!snapshot_contents(restore->snapshot)->bulk_index)
         return 0;
     phases_next(&restore->phases, "memory");
+    helper_free(STEAL_PTR(restore->read_ahead));
     r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)
         return r;

@@ -60,6 +60,7 @@ int restore_open(struct restore *restore, struct error *error)
         if (r < 0)
             return r;
     }
+    restore->read_ahead = snapshot_read_ahead(restore->snapshot);
     r = restore_plan_read(snapshot_manifest(restore->snapshot), &restore->plan, error);
     return r < 0 ? r : restore_read_gpus(restore, error);
 }
@@ -258,6 +259,7 @@ int restore_finish_gpus(struct restore *restore, int result, struct error *error
 void restore_done(struct restore *restore)
 {
     snapshot_verify_free(restore->verification);
+    helper_free(restore->read_ahead);
     restore_device_memory_done(&restore->device_memory);
     cuda_group_done(&restore->gpus.group);
     close_fd(&restore->gpus.plugin);

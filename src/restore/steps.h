@@ -6,6 +6,7 @@
 #include "criu/session.h"
 #include "cuda/worker/group.h"
 #include "extra/kept-files.h"
+#include "image/read-ahead.h"
 #include "image/snapshot.h"
 #include "image/verify.h"
 #include "restore/device-memory.h"
@@ -57,6 +58,7 @@ struct restore {
     struct snapshot *snapshot;
     struct restore_plan plan;
     struct verification *verification; /* verifies the bulk files while CRIU works */
+    struct helper *read_ahead;         /* reads memory of the processes meanwhile; or NULL */
     struct criu_installation criu;
     struct restore_gpus gpus;
     struct restore_device_memory device_memory;

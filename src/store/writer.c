@@ -17,6 +17,7 @@
 #include "image/manifest.h"
 #include "image/seal-ahead.h"
 #include "image/seal.h"
+#include "image/writeback.h"
 #include "store/ops.h"
 #include "store/staging.h"
 #include "store/store.h"
@@ -34,6 +35,7 @@ struct snapshot_writer {
     struct seal seal;
     struct bulk_writer *bulk; /* NULL: no bulk data */
     struct seal_ahead *ahead; /* NULL: not started */
+    struct leaf writeback;
 };
 
 static int open_upload(struct snapshot_writer *writer, const char *version, struct error *error)
@@ -72,6 +74,7 @@ int store_begin(struct store *store, const char *id, const char *version,
     writer->store = store;
     writer->staging = STAGING_INIT;
     writer->directory = -1;
+    writer->writeback = LEAF_INIT;
     writer->id = text_copy(id);
     r = open_upload(writer, version, error);
     if (r < 0)
@@ -125,6 +128,7 @@ uint64_t snapshot_writer_bytes(const struct snapshot_writer *writer)
 int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struct error *error)
 {
     assert(!writer->ahead);
+    writer->writeback = writeback_start(writer->directory);
     return seal_ahead_start(images, &writer->ahead, error);
 }
 
@@ -135,6 +139,7 @@ int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
 
     if (r < 0)
         return r;
+    leaf_done(&writer->writeback);
     writer->threads = threads;
     if (writer->ahead && !writer->seal.ahead)
         seal_ahead_finish(writer->ahead);
@@ -277,6 +282,7 @@ void snapshot_writer_free(struct snapshot_writer *writer)
 {
     if (!writer)
         return;
+    leaf_done(&writer->writeback);
     seal_done(&writer->seal);
     seal_ahead_free(writer->ahead);
     bulk_writer_free(writer->bulk);

@@ -270,7 +270,7 @@ static int view_first_extent(const struct scene *scene, char data[12288], const 
     extent_cursor_slice(bulk_index(bulk), 0, 1, &cursor);
     assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 1);
     assert_int_equal(extent.length, 12288);
-    r = bulk_view_extent(bulk, &extent, data, ret_data, error);
+    r = bulk_view_extent(bulk, &extent, -1, data, ret_data, error);
     if (r == 0 && *ret_data != data)
         memcpy(data, *ret_data, extent.length);
     return r;

@@ -24,7 +24,8 @@ static alignas(4096) char data[SIZE], result[2 * SIZE];
 static bool reads_directly(int fd, size_t length)
 {
     struct direct_reader *reader = direct_reader_new(&fd, 1);
-    bool direct = direct_reader_read(reader, 0, 0, result, length);
+    bool direct =
+        pread(direct_reader_choose(reader, 0, 0, length), result, length, 0) == (ssize_t)length;
 
     direct_reader_free(reader);
     return direct;
@@ -55,9 +56,9 @@ static void only_uncached_data_is_read_directly(void **state)
 
     /* After a pause, the disk counts as slow. */
     reader = direct_reader_new(&fd, 1);
-    assert_true(direct_reader_read(reader, 0, 0, result, SIZE));
+    assert_true(direct_reader_choose(reader, 0, 0, SIZE) >= 0);
     clock_sleep_msec(300);
-    assert_false(direct_reader_read(reader, 0, 0, result, SIZE));
+    assert_int_equal(direct_reader_choose(reader, 0, 0, SIZE), -1);
     direct_reader_free(reader);
     (void)close(fd);
 }

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lets the disk work while shards are still written. The kernel begins only when a tenth of the
+ * memory is dirty (dirty_background_ratio), so fsync(2) would have to wait for most of the data. A
+ * leaf process does this, because the threads that copy from a frozen source must not wait for the
+ * disk.
+ */
+#pragma once
+
+#include "basic/leaf.h"
+
+/* Follows the shards beneath the directory of a new snapshot until leaf_done(). Does nothing on a
+ * tmpfs. Errors of the disk are left to fsync(2). */
+struct leaf writeback_start(int directory);
