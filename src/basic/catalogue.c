@@ -11,6 +11,7 @@ static const struct catalogue_entry entries[] = {
 #include "basic/catalogue-container.def"
 #include "basic/catalogue-criu.def"
 #include "basic/catalogue-cuda.def"
+#include "basic/catalogue-group.def"
 #include "basic/catalogue-image.def"
 #include "basic/catalogue-kube.def"
 #include "basic/catalogue-machine.def"

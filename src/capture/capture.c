@@ -12,19 +12,16 @@
 #include "basic/clock.h"
 #include "basic/fault.h"
 #include "basic/file.h"
-#include "basic/installation.h"
 #include "basic/interrupt.h"
 #include "basic/text.h"
 #include "capture/container.h"
 #include "capture/preflight.h"
 #include "capture/steps.h"
 #include "copy/digest.h"
-#include "criu/launch.h"
 #include "criu/session.h"
 #include "extra/remap.h"
 #include "image/tree.h"
 #include "image/working-directory.h"
-#include "proc/namespaces.h"
 #include "records/logs.h"
 #include "store/store.h"
 
@@ -32,32 +29,11 @@ enum {
     DEFAULT_TIMEOUT_SECONDS = 60,
     CAPTURE_ATTEMPTS = 5,
     RETRY_PAUSE_MSEC = 20,
-    GHOST_LIMIT = 1 << 30,
-    WORKLOAD_NAMESPACES = 1 << NAMESPACE_MOUNT | 1 << NAMESPACE_PID | 1 << NAMESPACE_NETWORK,
 };
 
 unsigned capture_timeout(const struct capture_request *request)
 {
     return request->timeout_seconds ? request->timeout_seconds : DEFAULT_TIMEOUT_SECONDS;
-}
-
-static uint64_t choose_ghost_limit(const struct capture_request *request)
-{
-    return request->ghost_limit ? request->ghost_limit : GHOST_LIMIT;
-}
-
-static struct criu_location choose_criu_location(const struct capture_source *source)
-{
-    /* CRIU enters the namespaces of the source. There it sees ids and paths as the processes do,
-     * and it doesn't save namespaces that it is in itself. */
-    if (source->container)
-        return (struct criu_location){.pid = source->namespace_pid,
-                                      .kinds =
-                                          container_entered_namespaces(&source->container->view),
-                                      .foreign = true,
-                                      .clean_up = capture_container_remove_links,
-                                      .root = source->container->view.root};
-    return (struct criu_location){.pid = source->namespace_pid, .kinds = WORKLOAD_NAMESPACES};
 }
 
 static int run_preflight(struct capture *capture, struct preflight_report *ret_report,
@@ -71,7 +47,7 @@ static int run_preflight(struct capture *capture, struct preflight_report *ret_r
         .supervisor = source->workload ? source->workload->supervisor : 0,
         .leave_running = request->leave_running,
         .tcp = request->tcp,
-        .ghost_limit = choose_ghost_limit(request),
+        .ghost_limit = capture_ghost_limit(request),
         .rehearsal = request->rehearse != NULL,
         .compression = request->compression,
         .private_shm = source->container || capture_source_has_private_shm(source),
@@ -81,7 +57,7 @@ static int run_preflight(struct capture *capture, struct preflight_report *ret_r
         .container_restarted = request->container_restarted,
         .service = request->service,
         .connections = &source->connections,
-        .entered = source->namespace_pid ? choose_criu_location(source).kinds : 0,
+        .entered = source->namespace_pid ? capture_criu_location(source).kinds : 0,
         .store = store_staging_directory(request->store),
         .container_file_bytes = source->container && !request->exclusions
                                     ? capture_container_file_bytes(source->container)
@@ -92,17 +68,20 @@ static int run_preflight(struct capture *capture, struct preflight_report *ret_r
     return r < 0 ? r : preflight_run(&preflight, ret_report, error);
 }
 
-static void report_warnings(struct reporter *reporter, const struct preflight_report *report)
+static void report_warnings(const struct capture_request *request,
+                            const struct preflight_report *report)
 {
     for (size_t i = 0; i < report->count; i++) {
         const struct preflight_finding *finding = &report->findings[i];
         CLEANUP(free_ptr) char *text = NULL, *note = NULL;
 
-        if (finding->level != PREFLIGHT_WARN)
+        /* A group finds out later which connections lead to its members. */
+        if (finding->level != PREFLIGHT_WARN ||
+            (request->group && text_equal(finding->code, "tcp-outside")))
             continue;
         text = preflight_finding_text(finding);
         note = text_format("%s [%s]", text, finding->code);
-        reporter_note(reporter, note);
+        reporter_note(request->reporter, note);
     }
 }
 
@@ -119,69 +98,8 @@ static int check_source(struct capture *capture, struct error *error)
     if (r == 0)
         r = preflight_report_error(&report, error);
     if (r == 0)
-        report_warnings(capture->request->reporter, &report);
+        report_warnings(capture->request, &report);
     return r;
-}
-
-static int start_criu(const struct capture *capture, int plugin, struct criu_session **ret_session,
-                      struct error *error)
-{
-    const struct criu_location location = choose_criu_location(&capture->source);
-    CLEANUP(free_ptr) char *plugins = NULL, *inside = NULL;
-    CLEANUP(free_ptr) char *cuda_processes = capture_gpus_list(&capture->gpus, &capture->source);
-    /* CRIU gets two directories. It writes small images to a tmpfs that no other user can change,
-     * and page contents directly to the snapshot. */
-    struct criu_launch launch = {
-        .binary = capture->criu.path,
-        .cuda_processes = *cuda_processes ? cuda_processes : NULL,
-        .images_directory = capture->snapshot.images,
-        .bulk_directory = capture->snapshot.stored,
-        .work_directory = capture->snapshot.logs,
-        .kernel_cache = capture->criu.kernel_cache,
-        .plugin_socket = plugin,
-        .messages = -1,
-        .oom_protected = true,
-        .revocable = true,
-    };
-    int r = 0;
-
-    if (plugin >= 0)
-        r = installation_find(PART_PLUGINS, &plugins, error);
-    if (r == 0)
-        r = installation_find(PART_CRIU_INSIDE, &inside, error);
-    if (r < 0)
-        return r;
-    launch.inside = inside;
-    launch.plugin_directory = plugins;
-    return criu_session_start(&launch, &location, ret_session, error);
-}
-
-static int request_dump(const struct capture *capture, struct criu_session *session,
-                        struct error *error)
-{
-    const struct capture_request *request = capture->request;
-    const struct capture_source *source = &capture->source;
-    const struct process *root = &source->tree.processes[0];
-    pid_t pid = capture_source_inner_pid(source, root);
-    CLEANUP(free_ptr) const char **external = connections_external_keys(&source->connections);
-    const struct criu_dump dump = {
-        .pid = pid,
-        .leave_running = request->leave_running,
-        .shell_job = (source->namespace_pid ? root->inner_sid : root->sid) != pid,
-        .tcp = request->tcp,
-        /* Connections of a container to other machines are closed in a restored copy, wherever it
-         * runs. So the network needn't be blocked meanwhile. */
-        .network_lock =
-            source->connections.tcp_outside && request->tcp == TCP_KEEP && !source->container
-                ? NETWORK_LOCK_NFT
-                : NETWORK_LOCK_NONE,
-        .ghost_limit = choose_ghost_limit(request),
-        .timeout_seconds = capture_timeout(request),
-        .external = external,
-        .log_level = 2,
-    };
-
-    return criu_session_dump(session, &dump, error);
 }
 
 static int seal_snapshot(struct capture *capture, struct error *error)
@@ -313,13 +231,16 @@ static int save_tree(struct capture *capture, struct criu_session *session, stru
     if (!capture->device_memory.save)
         capture->frozen_at = clock_now_usec();
     interrupt_set_limit(freeze_deadline, capture);
-    r = request_dump(capture, session, error);
+    r = capture_request_dump(capture, session, error);
     if (r < 0)
         return r;
     r = criu_session_reach(session, CRIU_STOP_FROZEN, NULL, error);
     if (r < 0)
         return r;
     r = capture_memory_start(capture, error);
+    if (r < 0)
+        return r;
+    r = capture_group_await_frozen(capture, error);
     if (r < 0)
         return r;
     r = criu_session_reach(session, CRIU_STOP_POST_DUMP, NULL, error);
@@ -344,6 +265,8 @@ static int save_tree(struct capture *capture, struct criu_session *session, stru
     if (r < 0)
         return r;
     r = working_directory_copy(capture->snapshot.images, capture->snapshot.stored, error);
+    if (r == 0)
+        r = capture_group_await_saved(capture, error);
     /* If CRIU was killed, the processes run again and the files that were just saved may not match
      * their memory. */
     return r < 0 ? r : criu_session_check_alive(session, error);
@@ -397,11 +320,14 @@ static int complete_snapshot(struct capture *capture, int resumed, struct error 
     int r = seal_snapshot(capture, error);
 
     if (r == 0)
+        r = capture_group_await_sealed(capture, error);
+    if (r == 0)
         r = publish_snapshot(capture, error);
     interrupt_set_limit(NULL, NULL);
     /* A snapshot that fails its rehearsal is deleted. */
-    return r < 0 || resumed < 0 || !capture->request->rehearse ? r
-                                                               : capture_rehearse(capture, error);
+    if (r == 0 && resumed == 0 && capture->request->rehearse)
+        r = capture_rehearse(capture, error);
+    return r < 0 ? r : capture_group_commit(capture, error);
 }
 
 /* Lets CRIU kill the tree. */
@@ -459,10 +385,14 @@ static int lock_gpus(struct capture *capture, struct error *error)
      * memory, because they would keep what the source frees. */
     if (r == 0)
         r = start_checksums(capture, error);
+    if (r == 0)
+        r = capture_group_begin(capture, error);
     if (r < 0)
         return r;
     capture->frozen_at = clock_now_usec();
-    r = capture_gpus_lock(&capture->gpus, capture_timeout(capture->request), error);
+    r = capture_group_idle_gpus(capture, error);
+    if (r == 0)
+        r = capture_gpus_lock(&capture->gpus, capture_timeout(capture->request), error);
     return r < 0 ? r : capture_device_memory_start(capture, error);
 }
 
@@ -493,6 +423,9 @@ static int capture_steps(struct capture *capture, struct error *error)
     int r, resumed = 0;
     bool complete;
 
+    r = capture_group_join(capture, error);
+    if (r < 0)
+        return r;
     r = inspect_source(capture, error);
     if (r < 0)
         return r;
@@ -509,7 +442,7 @@ static int capture_steps(struct capture *capture, struct error *error)
     if (r < 0)
         return r;
 
-    r = start_criu(capture, plugin, &session, error);
+    r = capture_start_criu(capture, plugin, &session, error);
     close_fd(&plugin);
     if (r == 0)
         r = save_tree(capture, session, error);
@@ -599,6 +532,7 @@ static void capture_done(struct capture *capture)
     free(extra_state->firewall);
     json_decref(extra_state->rootfs);
     json_decref(extra_state->tmpfs);
+    json_decref(capture->group.record);
     snapshot_writer_free(snapshot->writer);
     close_fd(&snapshot->images);
     close_fd(&snapshot->stored);
@@ -630,6 +564,7 @@ static int capture_once(const struct capture_request *request, bool may_repeat,
         capture_device_memory_recover(&capture);
         forget_snapshot_of_workload(&capture);
         r = capture_explain_failure(&capture.source, r, &failure);
+        capture_group_abort(&capture, &failure);
     }
     *ret_retry = r < 0 && may_repeat && capture_failure_is_transient(&capture, &failure);
     keep_or_remove_logs(&capture, r, *ret_retry, &failure);

@@ -14,6 +14,7 @@
 #include "basic/reporter.h"
 #include "copy/compression.h"
 #include "criu/session.h"
+#include "protocol/group.h"
 
 struct store;
 
@@ -44,6 +45,10 @@ struct capture_request {
     /* id of the snapshot; NULL: the name of the workload, or one made from the command */
     const char *id;
     const char *version; /* version of the snapshot; NULL: the next one */
+    /* Name of a group whose members are saved together, or NULL. `id` must be group_member_id(). */
+    const char *group;
+    struct group_member member;
+    unsigned join_seconds; /* limit for all members to start; 0: default */
     bool leave_running;
     enum tcp_policy tcp;
     /* limit for locking CUDA and for the time that the source is frozen; 0: default */

@@ -178,6 +178,8 @@ json_t *capture_describe(const struct capture *capture)
     set_unless_empty(manifest, "socket_options", capture->extra_state.sockets);
     if (capture->source.container)
         (void)json_object_set_new(manifest, "container", capture_container_describe(capture));
+    if (capture->group.record)
+        (void)json_object_set(manifest, "group", capture->group.record);
     add_device_objects(capture);
     if (capture->gpus.description)
         (void)json_object_set(manifest, "cuda", capture->gpus.description);

@@ -7,7 +7,6 @@
 #include "basic/interrupt.h"
 #include "basic/text.h"
 #include "capture/steps.h"
-#include "extra/remap.h"
 #include "proc/namespaces.h"
 #include "store/store.h"
 
@@ -33,16 +32,6 @@ int capture_check_rehearsal(const struct capture *capture, struct error *error)
         return 0;
     return error_set(error, "rehearsal-container", 0,
                      "Can't copy the mounts of a container with a user namespace");
-}
-
-static int delete_failed_snapshot(struct capture *capture, const char *reference)
-{
-    /* CRIU's links to deleted files go first: they are recognised by the permanent names, which are
-     * deleted with the snapshot. */
-    remap_remove_links(capture->extra_state.remaps);
-    snapshot_writer_free(capture->snapshot.writer); /* it uses the snapshot */
-    capture->snapshot.writer = NULL;
-    return store_delete(capture->request->store, reference, NULL);
 }
 
 /* Returns the time limit of the rehearsal (interrupt_set_limit()), which is that of the capture. */
@@ -79,7 +68,7 @@ int capture_rehearse(struct capture *capture, struct error *error)
         r = fault_point("rehearsal-done", error);
     if (r == 0)
         return 0;
-    deleted = delete_failed_snapshot(capture, reference);
+    deleted = capture_delete_snapshot(capture);
     if (deleted < 0)
         return error_wrap(error, r, "The rehearsal failed: delete the snapshot %s", reference);
     if (deleted == STORE_FREED_LATER)

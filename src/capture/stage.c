@@ -12,6 +12,7 @@
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "capture/steps.h"
+#include "extra/remap.h"
 #include "image/working-directory.h"
 #include "proc/process.h"
 #include "records/logs.h"
@@ -104,4 +105,18 @@ int capture_stage(struct capture *capture, struct error *error)
     }
     label = text_format("%s-%s-checkpoint", id, snapshot_writer_version(snapshot->writer));
     return logs_open(request->state, label, -1, &snapshot->logs_path, &snapshot->logs, error);
+}
+
+int capture_delete_snapshot(struct capture *capture)
+{
+    const struct snapshot_writer *writer = capture->snapshot.writer;
+    CLEANUP(free_ptr)
+    char *reference =
+        text_format("%s@%s", snapshot_writer_id(writer), snapshot_writer_version(writer));
+
+    /* CRIU's links to deleted files go first: they are recognised by the permanent names, which are
+     * deleted with the snapshot. */
+    remap_remove_links(capture->extra_state.remaps);
+    snapshot_writer_free(STEAL_PTR(capture->snapshot.writer)); /* it uses the snapshot */
+    return store_delete(capture->request->store, reference, NULL);
 }

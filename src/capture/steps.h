@@ -5,9 +5,11 @@
 #include "capture/capture.h"
 #include "capture/device-memory.h"
 #include "capture/gpus.h"
+#include "capture/group.h"
 #include "capture/memory.h"
 #include "capture/source.h"
 #include "criu/find.h"
+#include "criu/launch.h"
 #include "store/writer.h"
 #include "workload/phases.h"
 
@@ -45,6 +47,7 @@ struct capture {
     struct phases phases;
     struct capture_source source;
     struct capture_gpus gpus;
+    struct capture_group group;
     struct capture_memory memory;
     struct capture_device_memory device_memory;
     struct capture_extra_state extra_state;
@@ -63,6 +66,21 @@ unsigned capture_timeout(const struct capture_request *request);
 
 /* Starts the new snapshot in a hidden directory beside the published ones (stage.c). */
 int capture_stage(struct capture *capture, struct error *error);
+
+/* Deletes the snapshot after it was published, and returns like store_delete() (stage.c). */
+int capture_delete_snapshot(struct capture *capture);
+
+/* Return the size of the largest deleted file that CRIU saves, and where CRIU runs (dump.c). */
+uint64_t capture_ghost_limit(const struct capture_request *request);
+struct criu_location capture_criu_location(const struct capture_source *source);
+
+/* Starts CRIU. `plugin` is the socket for its plugin, or -1. */
+int capture_start_criu(const struct capture *capture, int plugin, struct criu_session **ret_session,
+                       struct error *error);
+
+/* Sends the request for the dump to CRIU, and returns at once. */
+int capture_request_dump(const struct capture *capture, struct criu_session *session,
+                         struct error *error);
 
 /* Saves everything that CRIU leaves out, after CRIU's dump and while the tree is frozen, and adapts
  * CRIU's images for a restore (extra-state.c). */

@@ -47,6 +47,13 @@ static void print_facts(FILE *stream, const struct snapshot *snapshot)
     if (view_text(manifest, "workload.stdio", NULL)) /* not in snapshots of containers */
         print_fact(stream, "stdio", text_copy(view_text(manifest, "workload.stdio", "")));
     print_fact(stream, "tcp", text_copy(view_text(manifest, "workload.tcp", "?")));
+    if (view_value(manifest, "group"))
+        print_fact(stream, "group",
+                   text_format("%s, member %u/%zu; connections to the others: %zu",
+                               view_text(manifest, "group.name", "?"),
+                               (unsigned)view_number(manifest, "group.rank"),
+                               json_array_size(view_value(manifest, "group.versions")),
+                               json_array_size(view_value(manifest, "group.connections"))));
     print_fact(stream, "source",
                text_format("%s, Linux %s, %s", view_text(manifest, "source.host", "?"),
                            view_text(manifest, "source.kernel", "?"),

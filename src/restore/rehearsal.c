@@ -99,6 +99,7 @@ static int run_rehearsal(void *context, const struct progress *progress, struct 
                                             .timeout_seconds = rehearsal->timeout_seconds,
                                             .criu_log = log,
                                             .log_level = 2,
+                                            .alone = true,
                                             .without_gpus = true};
 
     (void)progress;

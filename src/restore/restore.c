@@ -336,6 +336,8 @@ static int restore_workload(struct workload_restore *restore, struct error *erro
     if (r < 0 || restore->request->rehearsal)
         return r;
     r = fault_point("restore-resumed", error);
+    if (r == 0)
+        r = restore_group_wait(&restore->common, error);
     return r < 0 ? r : release_restored_workload(restore, root, error);
 }
 
@@ -437,6 +439,7 @@ int restore_run(const struct restore_request *request, struct restore_result *re
     restore.common.options = &request->options;
     phases_begin(&restore.common.phases, request->options.reporter);
     r = restore_steps(&restore, &failure);
+    group_leave(STEAL_PTR(restore.common.group), &failure);
     if (r < 0) {
         supervisor_done(&restore.supervisor);
         /* An earlier workload of this name keeps its record and its log. */

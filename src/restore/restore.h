@@ -23,6 +23,10 @@ struct restore_options {
     const char *state;     /* directory with the state of workloads and the logs */
     const char *reference; /* ID or ID@VERSION */
     const char *device_map;
+    /* For the snapshot of a member of a group. Members with the same name of a replica, or with
+     * none, are restored together. `alone`: without the others. */
+    const char *replica;
+    bool alone;
     bool without_gpus; /* don't restore the state on GPUs: the processes can't run then */
     /* don't verify the contents of bulk files; everything else is always checked */
     bool skip_verify;

@@ -42,6 +42,9 @@ int restore_open(struct restore *restore, struct error *error)
 
     if (r < 0)
         return r;
+    r = restore_group_join(restore, error);
+    if (r < 0)
+        return r;
     r = snapshot_create_view(restore->snapshot, error);
     if (r < 0)
         return r;
@@ -214,10 +217,16 @@ int restore_complete_stopped_processes(struct restore *restore, pid_t inside,
     r = finish_verification(restore, error);
     if (r < 0)
         return r;
-    r = restore_accept_resets(restore, inside, error);
-    if (r < 0)
-        return r;
-    r = restore_load_memory(restore, inside, error);
+    /* The sockets of all members have to exist first. Resets that were sent before that arrive
+     * while the memory is loaded. */
+    r = restore->group ? restore_group_wait(restore, error)
+                       : restore_accept_resets(restore, inside, error);
+    if (r == 0)
+        r = restore_load_memory(restore, inside, error);
+    if (r == 0)
+        r = restore_group_wait(restore, error); /* no member runs unless all have their memory */
+    if (r == 0 && restore->group)
+        r = restore_accept_resets(restore, inside, error);
     if (r < 0)
         return r;
     r = attributes_apply(json_object_get(manifest, "attributes"), inside, error);

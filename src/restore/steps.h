@@ -6,6 +6,8 @@
 #include "criu/session.h"
 #include "cuda/worker/group.h"
 #include "extra/kept-files.h"
+#include "group/session.h"
+#include "group/snapshots.h"
 #include "image/read-ahead.h"
 #include "image/snapshot.h"
 #include "image/verify.h"
@@ -57,6 +59,8 @@ struct restore {
     struct phases phases;
     struct snapshot *snapshot;
     struct restore_plan plan;
+    struct group *group; /* NULL: no other snapshots are restored together with this one */
+    struct group_record group_record;
     struct verification *verification; /* verifies the bulk files while CRIU works */
     struct helper *read_ahead;         /* reads memory of the processes meanwhile; or NULL */
     struct criu_installation criu;
@@ -80,6 +84,15 @@ void restore_done(struct restore *restore);
 
 /* Opens the snapshot. Small files are verified now, bulk files while CRIU works. */
 int restore_open(struct restore *restore, struct error *error);
+
+/* Waits for the restores of the other members, if the snapshot belongs to a group (group.c). The
+ * caller leaves it with group_leave(). Errors: "group-…". */
+int restore_group_join(struct restore *restore, struct error *error);
+
+/* group_exchange(), with and without values. Both do nothing without a group. */
+int restore_group_exchange(const struct restore *restore, json_t *value, json_t **ret_values,
+                           struct error *error);
+int restore_group_wait(const struct restore *restore, struct error *error);
 
 /* Checks that this machine has the architecture of the source, and the optional features of its
  * processor that the processes use (check-processor.c). */

@@ -35,6 +35,8 @@ int command_checkpoint(const struct invocation *invocation, struct error *error)
     CLEANUP(free_store) struct store *store = NULL;
     struct container_choice choice = {0};
     struct capture_result result = {0};
+    const char *member = option_text(invocation, "member");
+    CLEANUP(free_ptr) char *member_id = NULL;
     size_t exclusions;
     int r = invocation_open_store(invocation, &store, error);
 
@@ -47,6 +49,18 @@ int command_checkpoint(const struct invocation *invocation, struct error *error)
     request.keep_logs = option_flag(invocation, "keep-logs");
     request.reporter = invocation->reporter;
     request.exclusions = option_texts(invocation, "exclude", &exclusions);
+    if (member) {
+        if (!request.id)
+            return error_set(error, "usage", 0, "--member requires --id, the name of the group");
+        if (group_member_parse(member, &request.member) < 0)
+            return error_set(
+                error, "usage", 0,
+                "--member must be RANK/SIZE, such as 0/2 and 1/2, with up to %d members",
+                GROUP_SIZE_MAXIMUM);
+        request.group = request.id;
+        request.id = member_id = group_member_id(request.group, request.member.rank);
+        request.join_seconds = request.timeout_seconds;
+    }
     r = capture_request_choose_container(invocation, &request, &choice, error);
     if (r < 0)
         return r;

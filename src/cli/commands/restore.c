@@ -97,6 +97,8 @@ static struct restore_options options_of(const struct invocation *invocation, st
         .state = invocation->root,
         .reference = operand_at(invocation, 0),
         .device_map = option_text(invocation, "device-map"),
+        .replica = option_text(invocation, "replica"),
+        .alone = option_flag(invocation, "alone"),
         .skip_verify = option_flag(invocation, "no-verify"),
         .timeout_seconds = (unsigned)(option_seconds(invocation, "timeout") + 0.999),
         .logs = option_text(invocation, "logs"),

@@ -72,6 +72,14 @@ static const struct option_definition checkpoint_options[] = {
          "faster. The workload is frozen while its memory is compressed. A restore needs no "
          "option.",
      .example = "snapshotctl checkpoint llama --compress auto"},
+    {.name = "member",
+     .value = "RANK/SIZE",
+     .type = VALUE_TEXT,
+     .help = "Save the workload together with the other members of a group",
+     .more = "For workloads that work together, also on several machines with the same store. Run "
+             "one checkpoint for each rank from 0, with the same --id, within the time of "
+             "--timeout. The snapshots are called ID-RANK. If one member fails, all continue.",
+     .example = "snapshotctl checkpoint --container worker --id llama --member 1/2"},
     {.name = "rehearse",
      .type = VALUE_FLAG,
      .help = "Test that the snapshot can be restored before the workload ends",

@@ -108,6 +108,18 @@ static const struct option_definition restore_options[] = {
              "`nvidia-smi -L` the new ones. By default, the same GPUs are used. Others of the "
              "same model replace those that are missing.",
      .example = "snapshotctl restore llama --device-map GPU-8c1f...=GPU-77e0..."},
+    {.name = "replica",
+     .value = "NAME",
+     .type = VALUE_TEXT,
+     .help = "Which copy of a group this member belongs to",
+     .more = "The restore of a member of a group waits for those of the others. To restore several "
+             "copies of a group at the same time, give each copy a name.",
+     .example = "snapshotctl restore llama-1 --container worker-b --replica b"},
+    {.name = "alone",
+     .type = VALUE_FLAG,
+     .help = "Restore a member of a group without the others",
+     .more = "It loses its connections to them.",
+     .example = "snapshotctl restore llama-1 --alone"},
     {.name = "no-verify",
      .type = VALUE_FLAG,
      .help = "Do not check the checksums of the snapshot",

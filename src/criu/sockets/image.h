@@ -28,6 +28,7 @@ enum socket_role {
     ROLE_LISTENER,
     ROLE_INSIDE,   /* TCP connection; its other end is in the image, too */
     ROLE_FOREIGN,  /* TCP connection; its other end is not in the image */
+    ROLE_MEMBER,   /* such a connection, whose other end is restored elsewhere (network_peer) */
     ROLE_DATAGRAM, /* UDP */
     ROLE_OTHER,    /* unconnected TCP sockets, raw sockets, ping sockets */
 };

@@ -10,7 +10,8 @@
 
 static bool is_connection(const struct saved_socket *socket)
 {
-    return socket->role == ROLE_INSIDE || socket->role == ROLE_FOREIGN;
+    return socket->role == ROLE_INSIDE || socket->role == ROLE_FOREIGN ||
+           socket->role == ROLE_MEMBER;
 }
 
 static bool interface_matches(const struct network_move *move, const char *interface)
@@ -144,6 +145,16 @@ static int check_link_local(const struct saved_socket *socket, struct error *err
                      text);
 }
 
+static void move_peer(struct saved_socket *socket, const struct network_plan *plan)
+{
+    for (size_t i = 0; socket->role == ROLE_FOREIGN && i < plan->peer_count; i++) {
+        if (plan->peers[i].inode != saved_inet(socket)->inode)
+            continue;
+        socket->role = ROLE_MEMBER;
+        socket->remote.address = plan->peers[i].address;
+    }
+}
+
 static bool is_not_moved(const struct saved_socket *socket, const struct network_plan *plan)
 {
     return socket->role == ROLE_UNIX ||
@@ -176,6 +187,7 @@ int network_move_addresses(struct saved_sockets *saved, const struct network_pla
     int r = 0;
 
     for (size_t i = 0; i < saved->count && r == 0; i++) {
+        move_peer(&saved->sockets[i], plan);
         if (!is_not_moved(&saved->sockets[i], plan))
             r = move_socket(&saved->sockets[i], plan, &missing, summary, error);
     }

@@ -24,6 +24,12 @@ struct network_move {
     const char *to_interface;
 };
 
+/* A connection whose other end is restored at the same time. Both ends keep their ports. */
+struct network_peer {
+    uint32_t inode;                 /* of the socket in the images */
+    struct network_address address; /* of the other end, after the restore */
+};
+
 enum foreign_policy {
     FOREIGN_CLOSE,  /* to the program the peer is lost */
     FOREIGN_KEEP,   /* they are restored, for the same address and a peer that has waited */
@@ -51,7 +57,9 @@ typedef int port_reserve_function(const struct port_request *request, uint16_t *
 struct network_plan {
     const struct network_move *moves;
     size_t move_count;
-    enum foreign_policy foreign;
+    const struct network_peer *peers;
+    size_t peer_count;
+    enum foreign_policy foreign; /* for all other connections to the outside */
     /* Connections inside the tree get new ports even if theirs are free. */
     bool fresh_ports;
     port_reserve_function *reserve; /* NULL: all ports stay, and are not checked */

@@ -180,16 +180,10 @@ static int check_others(struct broker *broker, const struct worker_request *requ
     return r;
 }
 
-/* Processes that work together on their GPUs, such as the ranks of a collective operation, can wait
- * for each other. One that is quiesced may keep another from becoming idle. So they are brought to
- * a point at which all are idle. */
-static int quiesce_processes(struct broker *broker, const struct worker_request *request,
-                             struct error *error)
+/* From here on the broker, or else its keeper, lets the processes run again after any failure. */
+static int take_responsibility(struct broker *broker, const struct worker_request *request,
+                               struct error *error)
 {
-    CLEANUP(free_ptr) struct cuda_process *backwards = reverse_processes(request);
-    uint64_t limit_msec = request->timeout_msec ? request->timeout_msec : IDLE_TIMEOUT_MSEC;
-    uint64_t deadline = clock_now_usec() + limit_msec * 1000;
-    struct worker_request round = *request;
     int r = check_others(broker, request, error);
 
     if (r < 0)
@@ -201,6 +195,21 @@ static int quiesce_processes(struct broker *broker, const struct worker_request 
         if (device_path_at(request->processes[i].path)->recover_all)
             r = keeper_add(broker, &request->processes[i], -1, error);
     }
+    return r;
+}
+
+/* Processes that work together on their GPUs, such as the ranks of a collective operation, can wait
+ * for each other. One that is quiesced may keep another from becoming idle. So they are brought to
+ * a point at which all are idle. */
+static int quiesce_processes(struct broker *broker, const struct worker_request *request,
+                             struct error *error)
+{
+    CLEANUP(free_ptr) struct cuda_process *backwards = reverse_processes(request);
+    uint64_t limit_msec = request->timeout_msec ? request->timeout_msec : IDLE_TIMEOUT_MSEC;
+    uint64_t deadline = clock_now_usec() + limit_msec * 1000;
+    struct worker_request round = *request;
+    int r = take_responsibility(broker, request, error);
+
     if (r < 0)
         return r;
     for (unsigned i = 0;; i++) {
@@ -289,6 +298,9 @@ static int step_for_processes(struct broker *broker, const struct worker_request
     case STEP_PREPARE:
     case STEP_STATES:
         return device_leaves_do(&broker->leaves, request, 0, answer, error);
+    case STEP_ADMIT_CALLS:
+        r = broker->quiesced_count == 0 ? take_responsibility(broker, request, error) : 0;
+        return r < 0 ? r : device_leaves_do(&broker->leaves, request, 0, answer, error);
     case STEP_QUIESCE:
         return quiesce_processes(broker, request, error);
     case STEP_SAVE:

@@ -340,6 +340,35 @@ void cuda_group_warm_up(struct cuda_group *group)
         (void)group_step(group, STEP_PREPARE, 0, -1, NULL, NULL);
 }
 
+int cuda_group_admit_calls(struct cuda_group *group, const unsigned *calls, bool *ret_idle,
+                           struct error *error)
+{
+    CLEANUP(free_ptr) struct cuda_process *gated = allocate((group->count + 1) * sizeof *gated);
+    struct worker_request request = {.step = STEP_ADMIT_CALLS, .processes = gated, .directory = -1};
+    struct worker_answer answer;
+    int r;
+
+    for (size_t i = 0; i < group->count; i++) {
+        ret_idle[i] = !device_path_at(group->processes[i].path)->admit_calls;
+        if (ret_idle[i])
+            continue;
+        gated[request.count] = group->processes[i];
+        gated[request.count++].restore_tid = (pid_t)calls[i];
+    }
+    if (request.count == 0)
+        return 0;
+    r = quiesced_record(group, error);
+    if (r == 0)
+        r = broker_call(group->broker, &request, &answer, error);
+    if (r == -EBUSY) /* the work of another program must not be undone */
+        quiesced_forget(group->broker, group->processes, group->count);
+    for (size_t i = 0, next = 0; r == 0 && i < group->count && next < answer.count; i++) {
+        if (!ret_idle[i])
+            ret_idle[i] = answer.processes[next++].restore_tid == 1;
+    }
+    return r;
+}
+
 int cuda_group_quiesce(struct cuda_group *group, unsigned timeout_msec, struct error *error)
 {
     int r;

@@ -57,6 +57,12 @@ void cuda_group_warm_up(struct cuda_group *group);
 /* Reads the state of each process (STASIS_CU_PROCESS_STATE_…, see cuda/state.h). */
 int cuda_group_states(struct cuda_group *group, int *states, struct error *error);
 
+/* One round of a rendezvous (cuda/worker/rendezvous.h) that includes processes of other groups.
+ * Each process may make `calls[i]` more calls. One whose path has no gate counts as idle.
+ * cuda_group_quiesce() or cuda_group_abort() has to follow. */
+int cuda_group_admit_calls(struct cuda_group *group, const unsigned *calls, bool *ret_idle,
+                           struct error *error);
+
 /* Keeps all processes from submitting work, and waits until they are idle. `timeout_msec`: for all
  * of them together (0: no limit). "cuda-lock-timeout". */
 int cuda_group_quiesce(struct cuda_group *group, unsigned timeout_msec, struct error *error);

@@ -83,10 +83,25 @@ static const struct local_address *find_new_address(const struct local_address *
 }
 
 struct addresses {
+    const struct container_restore *restore;
     struct local_address from[MOVES_MAXIMUM], to[MOVES_MAXIMUM];
     struct network_move moves[MOVES_MAXIMUM];
     size_t move_count;
+    struct network_peer *peers;
+    size_t peer_count;
 };
+
+static void addresses_free(struct addresses *all)
+{
+    for (size_t i = 0; i < MOVES_MAXIMUM; i++) {
+        free(all->from[i].interface);
+        free(all->to[i].interface);
+    }
+    free(all->peers);
+    free(all);
+}
+
+DEFINE_CLEANUP(free_addresses, struct addresses *, addresses_free)
 
 static void pair_addresses(const struct container_restore *restore, struct addresses *all)
 {
@@ -104,6 +119,49 @@ static void pair_addresses(const struct container_restore *restore, struct addre
                                       .from_interface = all->from[i].interface,
                                       .to_interface = to->interface};
     }
+}
+
+/* `moves`: {OLD: NEW} for the addresses of each member. */
+static int find_peer(const json_t *connection, const json_t *moves, struct network_peer *ret_peer,
+                     struct error *error)
+{
+    size_t member = (size_t)json_integer_value(json_object_get(connection, "member"));
+    const char *old = json_member_text(connection, "address");
+    struct network_address from, to;
+    int r = network_address_parse(old, &from);
+
+    if (r == 0 && network_address_is_loopback(&from)) /* containers of one pod */
+        to = from;
+    else if (r != 0 ||
+             network_address_parse(json_member_text(json_array_get(moves, member), old), &to) < 0 ||
+             !is_same_kind(&from, &to))
+        return error_set(error, "address-missing", EADDRNOTAVAIL,
+                         "The target of member %zu of the group has no address for %.60s", member,
+                         old);
+    *ret_peer = (struct network_peer){
+        .inode = (uint32_t)json_integer_value(json_object_get(connection, "inode")), .address = to};
+    return 0;
+}
+
+/* The members of a group exchange their new addresses, for the connections between them. */
+static int find_peers(const struct restore *restore, struct addresses *all, struct error *error)
+{
+    const json_t *connections = restore->group_record.connections;
+    json_auto_t *own = json_object(), *moves = NULL;
+    int r;
+
+    for (size_t i = 0; i < all->move_count; i++) {
+        CLEANUP(free_ptr) char *from = network_address_text(&all->moves[i].from);
+        CLEANUP(free_ptr) char *to = network_address_text(&all->moves[i].to);
+
+        (void)json_object_set_new(own, from, json_string(to));
+    }
+    r = restore_group_exchange(restore, own, &moves, error);
+    all->peer_count = json_array_size(connections);
+    all->peers = allocate((all->peer_count + 1) * sizeof *all->peers);
+    for (size_t i = 0; r == 0 && i < all->peer_count; i++)
+        r = find_peer(json_array_get(connections, i), moves, &all->peers[i], error);
+    return r;
 }
 
 /* Returns a new list with the names of abstract unix sockets. Another process in the target's
@@ -167,33 +225,28 @@ static char *make_clone_name(void)
                        random[4], random[5]);
 }
 
-static int rewrite_images(const struct container_restore *restore, struct port_reservation *ports,
+static int rewrite_images(const struct addresses *all, struct port_reservation *ports,
                           struct error *error)
 {
-    struct addresses *all = allocate(sizeof *all);
+    int images = all->restore->common.images;
     CLEANUP(free_ptr) char *clone = make_clone_name();
-    struct network_plan plan = {.moves = all->moves,
-                                .foreign = FOREIGN_CLOSE,
-                                .reserve = port_reservation_add,
-                                .context = ports,
-                                .clone = clone};
+    const struct network_plan plan = {.moves = all->moves,
+                                      .move_count = all->move_count,
+                                      .peers = all->peers,
+                                      .peer_count = all->peer_count,
+                                      .foreign = FOREIGN_CLOSE,
+                                      .reserve = port_reservation_add,
+                                      .context = ports,
+                                      .clone = clone};
     struct network_summary summary;
-    int r;
 
-    pair_addresses(restore, all);
-    plan.move_count = all->move_count;
-    r = network_rewrite(restore->common.images, restore->common.images, &plan, &summary, error);
-    for (size_t i = 0; i < MOVES_MAXIMUM; i++) {
-        free(all->from[i].interface);
-        free(all->to[i].interface);
-    }
-    free(all);
-    return r;
+    return network_rewrite(images, images, &plan, &summary, error);
 }
 
-static int adapt_images(const struct container_restore *restore, struct port_reservation *ports,
+static int adapt_images(const struct addresses *all, struct port_reservation *ports,
                         struct error *error)
 {
+    const struct container_restore *restore = all->restore;
     CLEANUP(close_fd) int network = -1;
     int r = namespace_open(restore->target.process, NAMESPACE_NETWORK, &network, error);
 
@@ -203,7 +256,7 @@ static int adapt_images(const struct container_restore *restore, struct port_res
     if (setns(network, CLONE_NEWNET) < 0)
         return error_set(error, "namespace-enter", errno, "Can't enter the target's network");
     r = check_abstract_names(restore->common.images, error);
-    return r < 0 ? r : rewrite_images(restore, ports, error);
+    return r < 0 ? r : rewrite_images(all, ports, error);
 }
 
 /* Runs in the child: rewrites the images, reports the result, and then keeps the ports until they
@@ -229,8 +282,14 @@ int target_adapt_network(struct container_restore *restore, struct error *error)
 {
     struct error_packet packet;
     ssize_t length;
-    int r = leaf_start(keep_ports, restore, LEAF_DIES_WITH_PARENT, &restore->port_keeper, error);
+    CLEANUP(free_addresses) struct addresses *all = allocate(sizeof *all);
+    int r;
 
+    all->restore = restore;
+    pair_addresses(restore, all);
+    r = find_peers(&restore->common, all, error);
+    if (r == 0)
+        r = leaf_start(keep_ports, all, LEAF_DIES_WITH_PARENT, &restore->port_keeper, error);
     if (r < 0)
         return r;
     length =

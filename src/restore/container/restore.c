@@ -495,6 +495,8 @@ static int restore_steps(struct container_restore *restore, struct error *error)
     if (r < 0 || restore->request->rehearsal)
         return r;
     r = fault_point("restore-resumed", error);
+    if (r == 0)
+        r = restore_group_wait(common, error);
     if (r < 0)
         return r;
     r = target_helper_request(&restore->helper, NSRESTORE_RELEASE, error);
@@ -555,6 +557,7 @@ int container_restore_run(const struct container_restore_request *request,
     r = restore_steps(&restore, &failure);
     if (r < 0 || request->rehearsal)
         undo_restore(&restore);
+    group_leave(STEAL_PTR(restore.common.group), &failure);
     remap_remove_directories(restore.directories, restore.target.root);
     if (request->rehearsal) { /* the capture has the log (options.criu_log) and reports the error */
         restore_remove_logs(&restore.common);

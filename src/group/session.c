@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of a member, in its file:
+ *
+ *   token     random, and new each time that it joins
+ *   members   the tokens that it has seen in all files, by rank
+ *   step      how many exchanges it has begun
+ *   value     its value for that exchange
+ *   previous  its value for the one before, in which others may still be
+ *   left      when it has left: {"code", "message"} of its failure, or {}
+ *
+ * The session begins when all members have the same list. A file that an earlier session has left
+ * behind can't have it, because it lacks the new tokens.
+ */
+#include "group/session.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/random.h>
+
+#include "basic/catalogue.h"
+#include "basic/cleanup.h"
+#include "basic/clock.h"
+#include "basic/file.h"
+#include "basic/interrupt.h"
+#include "basic/json-member.h"
+#include "basic/leaf.h"
+#include "basic/text.h"
+#include "cuda/worker/leaf.h"
+#include "group/member-file.h"
+#include "proc/thread-id.h"
+
+enum { POLL_MAXIMUM_MSEC = 100, LEAVE_SECONDS = 2 };
+
+struct group {
+    struct group_directory directory;
+    struct group_member member;
+    bool shares_codes;
+    json_t *state;
+    json_int_t step;
+    pid_t owner;
+    struct leaf guard;
+};
+
+static void remove_own_file(const struct group *group)
+{
+    member_file_remove(&group->directory, group->member.rank,
+                       json_object_get(group->state, "token"));
+}
+
+/* Without this process, the workloads of the others would stay frozen until their time limit. */
+static int guard_membership(int socket, void *context)
+{
+    const struct group *group = context;
+    int owner;
+
+    worker_isolate(&socket, "stasis-group");
+    owner = pidfd_of(group->owner);
+    if (owner >= 0)
+        (void)fd_wait(owner, POLLIN, -1);
+    remove_own_file(group);
+    return 0;
+}
+
+static void group_free(struct group *group)
+{
+    leaf_done(&group->guard);
+    json_decref(group->state);
+    free(group->directory.name);
+    free(group);
+}
+
+static int write_own_state(const struct group *group, struct error *error)
+{
+    int r = member_file_write(&group->directory, group->member.rank, group->state);
+
+    return r < 0 ? error_set(error, "group-store", r, "Can't write the state of the group to '%s'",
+                             group->directory.store)
+                 : 0;
+}
+
+/* Returns the state of a member if it is in the same session, else NULL. */
+static json_t *read_member_state(const struct group *group, unsigned rank)
+{
+    json_auto_t *state = member_file_read(&group->directory, rank);
+
+    return json_equal(json_object_get(state, "members"), json_object_get(group->state, "members"))
+               ? json_incref(state)
+               : NULL;
+}
+
+/* Most waits are short, and workloads are frozen meanwhile. So the pause grows with the wait. */
+static void pause_polling(uint64_t begun_usec)
+{
+    uint64_t msec = 1 + (clock_now_usec() - begun_usec) / 16000;
+
+    clock_sleep_msec(msec < POLL_MAXIMUM_MSEC ? (unsigned)msec : POLL_MAXIMUM_MSEC);
+}
+
+static int report_absent_member(const struct group *group, unsigned rank, unsigned seconds,
+                                struct error *error)
+{
+    json_auto_t *state = member_file_read(&group->directory, rank);
+    size_t size = json_array_size(json_object_get(state, "members"));
+
+    if (size > 0 && size != group->member.size)
+        return error_set(error, "group-mismatch", 0,
+                         "The group has %u members here, and %zu for member %u", group->member.size,
+                         size, rank);
+    return error_set(error, "group-timeout", 0,
+                     "Member %u of %u did not join the group within %u s", rank, group->member.size,
+                     seconds);
+}
+
+/* Updates this member's list. `ret_absent`: a member that does not have the same one, or -1. */
+static int update_member_list(struct group *group, int *ret_absent, struct error *error)
+{
+    json_auto_t *own = member_file_read(&group->directory, group->member.rank);
+    json_auto_t *tokens = json_array();
+    json_t *token = json_object_get(group->state, "token");
+    int missing = -1, differs = -1;
+
+    if (own && !json_equal(json_object_get(own, "token"), token))
+        return error_set(error, "group-mismatch", 0,
+                         "Another workload has joined the group as member %u", group->member.rank);
+    for (unsigned rank = 0; rank < group->member.size; rank++) {
+        json_auto_t *state = rank == group->member.rank ? json_incref(group->state)
+                                                        : member_file_read(&group->directory, rank);
+        json_t *seen = json_object_get(state, "token");
+
+        (void)json_array_append(tokens, json_is_string(seen) ? seen : json_null());
+        if (!json_is_string(seen))
+            missing = (int)rank;
+        if (!json_equal(json_object_get(state, "members"),
+                        json_object_get(group->state, "members")))
+            differs = (int)rank;
+    }
+    *ret_absent = missing >= 0 ? missing : differs;
+    if (own && json_equal(tokens, json_object_get(group->state, "members")))
+        return 0;
+    if (*ret_absent < 0) /* the new list has to be compared */
+        *ret_absent = (int)group->member.rank;
+    (void)json_object_set(group->state, "members", tokens);
+    return write_own_state(group, error);
+}
+
+static int await_members(struct group *group, unsigned seconds, struct error *error)
+{
+    uint64_t begun = clock_now_usec();
+    int absent = 0, r = write_own_state(group, error);
+
+    while (r == 0) {
+        r = update_member_list(group, &absent, error);
+        if (r < 0 || absent < 0)
+            break;
+        if (clock_seconds_since(begun) > seconds)
+            return report_absent_member(group, (unsigned)absent, seconds, error);
+        pause_polling(begun);
+        r = interrupt_check(error);
+    }
+    return r;
+}
+
+int group_join(const struct group_request *request, struct group **ret_group, struct error *error)
+{
+    unsigned long long random[2];
+    struct group *group;
+    int r;
+
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random)
+        return error_set(error, "system", errno, "Can't get a random number");
+    group = allocate(sizeof *group);
+    *group = (struct group){.directory = {request->store, text_copy(request->name)},
+                            .member = request->member,
+                            .shares_codes = request->shares_codes,
+                            .state = json_object(),
+                            .owner = getpid(),
+                            .guard = LEAF_INIT};
+    (void)json_object_set_new(group->state, "token",
+                              json_sprintf("%016llx%016llx", random[0], random[1]));
+    (void)directory_create_all(request->store, 0700); /* the first write reports a failure */
+    r = leaf_start(guard_membership, group, LEAF_OUTLIVES_PARENT, &group->guard, error);
+    if (r == 0)
+        r = await_members(group, request->timeout_seconds, error);
+    if (r < 0) {
+        remove_own_file(group);
+        group_free(group);
+        return r;
+    }
+    *ret_group = group;
+    return 0;
+}
+
+const char *group_session_id(const struct group *group)
+{
+    return json_string_value(json_array_get(json_object_get(group->state, "members"), 0));
+}
+
+static int report_member_failure(const struct group *group, unsigned rank, const json_t *left,
+                                 struct error *error)
+{
+    const struct catalogue_entry *entry = catalogue_find(json_member_text(left, "code"));
+    const char *message = json_member_text(left, "message");
+
+    if (entry && group->shares_codes && !text_equal(entry->code, "interrupted"))
+        (void)error_set(error, entry->code, 0, "Member %u of the group failed: %.1000s", rank,
+                        message);
+    else
+        (void)error_set(error, "group-failed", 0, "Member %u of the group failed: %.1000s [%s]",
+                        rank, message, entry ? entry->code : "unknown");
+    return -ECANCELED;
+}
+
+/* Returns 1 and sets the member's entry of `values` if it has begun the current exchange. */
+static int read_member_value(const struct group *group, unsigned rank, json_t *values,
+                             struct error *error)
+{
+    json_auto_t *state = read_member_state(group, rank);
+    json_int_t step = json_integer_value(json_object_get(state, "step"));
+    const json_t *left = json_object_get(state, "left");
+
+    if (!state)
+        return error_set(error, "group-failed", 0,
+                         "Member %u of the group was killed or has started again", rank);
+    if (step < group->step)
+        return left ? report_member_failure(group, rank, left, error) : 0;
+    (void)json_array_set(values, rank,
+                         json_object_get(state, step == group->step ? "value" : "previous"));
+    return 1;
+}
+
+static int await_values(const struct group *group, json_t *values, unsigned seconds,
+                        struct error *error)
+{
+    bool arrived[GROUP_SIZE_MAXIMUM] = {false};
+    uint64_t begun = clock_now_usec();
+
+    for (;;) {
+        int late = -1, r;
+
+        for (unsigned rank = 0; rank < group->member.size; rank++) {
+            r = arrived[rank] ? 1 : read_member_value(group, rank, values, error);
+            if (r < 0)
+                return r;
+            arrived[rank] = r > 0;
+            if (r == 0)
+                late = (int)rank;
+        }
+        if (late < 0)
+            return 0;
+        if (clock_seconds_since(begun) > seconds)
+            return error_set(error, "group-timeout", 0,
+                             "Member %d of the group made no progress within %u s", late, seconds);
+        r = interrupt_check(error);
+        if (r < 0)
+            return error_wrap(error, r, "Waiting for member %d of the group", late);
+        pause_polling(begun);
+    }
+}
+
+int group_exchange(struct group *group, json_t *value, unsigned timeout_seconds,
+                   json_t **ret_values, struct error *error)
+{
+    json_auto_t *values = json_array();
+    int r;
+
+    for (unsigned rank = 0; rank < group->member.size; rank++)
+        (void)json_array_append(values, json_null());
+    if (group->step > 0)
+        (void)json_object_set(group->state, "previous", json_object_get(group->state, "value"));
+    (void)json_object_set(group->state, "value", value ? value : json_null());
+    (void)json_object_set_new(group->state, "step", json_integer(++group->step));
+    r = write_own_state(group, error);
+    if (r == 0)
+        r = await_values(group, values, timeout_seconds, error);
+    if (r == 0 && ret_values)
+        *ret_values = json_incref(values);
+    return r;
+}
+
+/* A new session would replace this member's file before the others have read it. */
+static bool await_departures(const struct group *group)
+{
+    uint64_t begun = clock_now_usec();
+
+    for (unsigned rank = 0; rank < group->member.size;) {
+        json_auto_t *state = read_member_state(group, rank);
+
+        if (!state || json_object_get(state, "left"))
+            rank++;
+        else if (clock_seconds_since(begun) > LEAVE_SECONDS)
+            return false;
+        else
+            pause_polling(begun);
+    }
+    return true;
+}
+
+void group_leave(struct group *group, const struct error *failure)
+{
+    CLEANUP(free_ptr) char *message = NULL;
+    json_auto_t *own = group ? read_member_state(group, group->member.rank) : NULL;
+
+    if (!group)
+        return;
+    if (failure && failure->message)
+        message = text_to_utf8(failure->message);
+    (void)json_object_set_new(
+        group->state, "left",
+        json_pack("{ss* ss*}", "code", failure ? failure->code : NULL, "message", message));
+    if (own && write_own_state(group, NULL) < 0)
+        remove_own_file(group);
+    /* A member that is late reads the reason afterwards, and then removes the files. */
+    if (await_departures(group)) {
+        for (unsigned rank = 0; rank < group->member.size; rank++)
+            member_file_remove(&group->directory, rank,
+                               json_array_get(json_object_get(group->state, "members"), rank));
+    }
+    group_free(group);
+}
