@@ -43,6 +43,10 @@
 #define ANNOTATION_TARGETS "nvidia.com/snapshot-target-containers"
 /* "true" or "false": whether the restore is rehearsed before the pod learns that it was saved. */
 #define ANNOTATION_REHEARSE "nvidia.com/snapshot-rehearse"
+/* Pods that are saved and restored together (docs/groups.md). */
+#define ANNOTATION_GROUP_SIZE "nvidia.com/snapshot-group-size"
+#define ANNOTATION_GROUP_RANK "nvidia.com/snapshot-group-rank"
+#define ANNOTATION_GROUP_REPLICA "nvidia.com/snapshot-group-replica"
 #define ANNOTATION_STORAGE_PATH "nvidia.com/snapshot-storage-base-path"
 #define ANNOTATION_STORAGE_TYPE "nvidia.com/snapshot-storage-type"
 

@@ -14,6 +14,7 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "capture/capture.h"
+#include "group/snapshots.h"
 #include "image/layout.h"
 #include "image/snapshot.h"
 #include "protocol/vocabulary.h"
@@ -85,13 +86,14 @@ static bool has_snapshot(const struct operation *operation)
 {
     CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
     const struct order *order = operation->order;
+    CLEANUP(free_ptr) char *reference = order_reference(order->id, order->version);
 
     if (!order->version || store_list(operation->store, order->id, &list, NULL) < 0)
         return false;
     for (size_t i = 0; i < list.count; i++) {
         if (list.entries[i].state == SNAPSHOT_COMPLETE &&
             text_equal(list.entries[i].version, order->version))
-            return true;
+            return !order->group || !group_is_incomplete(operation->store, reference);
     }
     return false;
 }
@@ -110,6 +112,9 @@ static void record_snapshot(json_t *result, const struct capture_result *capture
 struct capture_request operation_capture_request(struct operation *operation, json_t *facts)
 {
     const struct agent_settings *settings = operation->settings;
+    struct group_member member = {.size = 0};
+    bool in_group =
+        operation->order->member && group_member_parse(operation->order->member, &member) == 0;
 
     return (struct capture_request){
         .store = operation->store,
@@ -119,6 +124,8 @@ struct capture_request operation_capture_request(struct operation *operation, js
         .pid = operation->container.pid,
         .id = operation->order->id,
         .version = operation->order->version,
+        .group = in_group ? operation->order->group : NULL,
+        .member = member,
         .leave_running = true,
         .tcp = settings->tcp,
         .timeout_seconds = settings->checkpoint_timeout_sec,

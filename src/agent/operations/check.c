@@ -271,7 +271,7 @@ int operation_check_members(const struct operation *operation, struct error *err
         /* A client of the HTTP API may set only a container and an id. */
         allowed = (order->kind == ORDER_CAPTURE || order->kind == ORDER_LIST) && !names_pod &&
                   !order->claim_path && !order->signal_file && !order->control && !order->marker &&
-                  !order->signals;
+                  !order->signals && !order->group;
     } else {
         /* Everything else follows from the pod, which can be checked. */
         allowed = names_pod && !order->container_id && order->kind != ORDER_LIST;

@@ -84,6 +84,7 @@ struct container_restore_request operation_restore_request(struct operation *ope
                     /* Not the store: pods can write to it, and it may be read-only. */
                     .state = operation->settings->state_directory,
                     .reference = reference,
+                    .replica = order->replica,
                     .timeout_seconds = operation->settings->restore_timeout_sec,
                     .reporter = &operation->reporter},
         .target = operation->container.pid,

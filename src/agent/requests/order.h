@@ -30,9 +30,10 @@ struct order {
     char *namespace, *pod, *uid, *container;
     char *container_id; /* NULL: the one that runs */
     char *id;
-    char *version;     /* NULL: the next one; of a restore: the newest */
-    char *claim_path;  /* NULL: the agent's own volume */
-    char *signal_file; /* each NULL: none */
+    char *version;                  /* NULL: the next one; of a restore: the newest */
+    char *group, *member, *replica; /* as in struct pod_request */
+    char *claim_path;               /* NULL: the agent's own volume */
+    char *signal_file;              /* each NULL: none */
     char *control;
     char *marker;
     bool signals;

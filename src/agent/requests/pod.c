@@ -6,6 +6,7 @@
 
 #include "basic/text.h"
 #include "kube/object.h"
+#include "protocol/group.h"
 #include "protocol/vocabulary.h"
 
 enum { PARTS_MAXIMUM = 256 }; /* containers, volumes, mounts: further ones are ignored */
@@ -168,6 +169,31 @@ static bool is_reported(const json_t *object, const char *type)
                       text_equal(reason, "RestoreIncompatible"));
 }
 
+/* Pods from one template can't have different annotations, but their controllers number them. A
+ * LeaderWorkerSet consists of StatefulSets, so its label comes first. */
+static void read_pod_group(const json_t *object, struct pod *pod)
+{
+    static const char *const rank_labels[] = {"leaderworkerset.sigs.k8s.io/worker-index",
+                                              "batch.kubernetes.io/job-completion-index",
+                                              "apps.kubernetes.io/pod-index"};
+    const json_t *labels = kube_get(object, "metadata", "labels");
+    const char *size = pod_annotation(pod, ANNOTATION_GROUP_SIZE);
+    const char *rank = pod_annotation(pod, ANNOTATION_GROUP_RANK);
+    const char *replica = pod_annotation(pod, ANNOTATION_GROUP_REPLICA);
+    const char *name = pod_label(pod, LABEL_ID_SNAPSHOT);
+    struct group_member member;
+
+    if (!size)
+        return;
+    for (size_t i = 0; !rank && i < sizeof rank_labels / sizeof rank_labels[0]; i++)
+        rank = kube_text(labels, rank_labels[i]);
+    pod->group.member = text_format("%s/%s", rank ? rank : "", size);
+    pod->group.replica = text_copy_or_null(
+        replica ? replica : kube_text(labels, "leaderworkerset.sigs.k8s.io/group-key"));
+    if (name && group_member_parse(pod->group.member, &member) == 0)
+        pod->group.id = group_member_id(name, member.rank);
+}
+
 struct pod *pod_read(const json_t *object)
 {
     struct pod *pod;
@@ -184,6 +210,7 @@ struct pod *pod_read(const json_t *object)
     read_job(object, pod);
     pod->labels = keep_known(kube_get(object, "metadata", "labels"));
     pod->annotations = keep_known(kube_get(object, "metadata", "annotations"));
+    read_pod_group(object, pod);
     pod->phase = phase_of(object);
     pod->deleted = kube_text(object, "metadata", "deletionTimestamp") != NULL;
     pod->ready = kube_condition_is_true(object, "Ready");
@@ -237,6 +264,9 @@ void pod_unref(struct pod *pod)
     free(pod->node);
     free(pod->job);
     free(pod->job_uid);
+    free(pod->group.member);
+    free(pod->group.id);
+    free(pod->group.replica);
     json_decref(pod->labels);
     json_decref(pod->annotations);
     free(pod);

@@ -46,12 +46,20 @@ struct pod_volume {
 
 enum pod_phase { POD_PENDING, POD_RUNNING, POD_ENDED, POD_UNKNOWN };
 
+/* All NULL unless the pod has ANNOTATION_GROUP_SIZE. */
+struct pod_group {
+    char *member; /* "RANK/SIZE", as the pod has them */
+    char *id;     /* of this member's snapshot; NULL: `member` is invalid, or the group has no id */
+    char *replica; /* NULL: none */
+};
+
 struct pod {
     unsigned references;
     char *namespace, *name, *uid, *resource_version;
     char *node;
     char *job, *job_uid;          /* the Job that controls it; NULL: none */
     json_t *labels, *annotations; /* only those of protocols (never NULL) */
+    struct pod_group group;
     enum pod_phase phase;
     bool deleted; /* its deletion was requested; it may still run */
     bool ready, initialized;

@@ -137,6 +137,32 @@ static int check_id(const struct pod *pod, const struct pod_request *request, st
     return 0;
 }
 
+/* The id of the pod names the group, and each member has a snapshot of its own. */
+static int check_group(const struct pod *pod, struct pod_request *request, struct error *error)
+{
+    const struct pod_group *group = &pod->group;
+
+    if (!group->member)
+        return 0;
+    if (!pod_label(pod, LABEL_ID_SNAPSHOT))
+        return error_set(error, "pod-id", 0,
+                         "A member of a group needs the label " LABEL_ID_SNAPSHOT);
+    if (!group->id || strlen(group->member) > strlen("255/256"))
+        return error_set(error, "pod-group", 0, "Invalid rank or size of the group: '%.40s'",
+                         group->member);
+    if (group->replica && snapshot_id_check(group->replica, NULL) < 0)
+        return error_set(error, "pod-group", 0,
+                         "'%.120s' (" ANNOTATION_GROUP_REPLICA ") is not a valid name",
+                         group->replica);
+    if (snapshot_id_check(group->id, NULL) < 0)
+        return error_set(error, "pod-id", 0, "'%s' is not a valid snapshot id", group->id);
+    request->group = request->id;
+    request->id = group->id;
+    request->member = group->member;
+    request->replica = group->replica;
+    return 0;
+}
+
 /* A snapshot could contain the same failure. The container to be saved may still run, so it has to
  * be notified. */
 static int check_other_containers(const struct pod *pod, const struct pod_request *request,
@@ -184,6 +210,8 @@ static int add_request(const struct pod *pod, const struct protocol_rules *rules
 
     *added = *request;
     r = check_id(pod, added, error);
+    if (r == 0)
+        r = check_group(pod, added, error);
     if (r < 0)
         added->id = added->version = NULL;
     if (check_paths(added, r < 0 ? NULL : error) < 0)

@@ -27,7 +27,8 @@ struct pod_request {
     enum protocol protocol;
     const char *container;
     const char *id;
-    const char *version;     /* NULL: the next one; of a restore: the newest */
+    const char *version;                  /* NULL: the next one; of a restore: the newest */
+    const char *group, *member, *replica; /* of a group (struct pod_group); NULL: none */
     const char *claim_path;  /* mount point of the volume with snapshots in the container; NULL: the
                                 snapshots are in the agent's volume */
     const char *signal_file; /* file for the result; NULL: none */
@@ -58,8 +59,8 @@ const char *protocol_name(enum protocol protocol);
 
 /* Returns no requests if the pod asks for nothing, or in a protocol that is disabled. An invalid
  * request is an error: "pod-id", "pod-label", "pod-container", "pod-storage", "pod-control",
- * "pod-path", "pod-version", "pod-failed". `ret_requests` is set in this case, too: it has the
- * requests that could be read, marked as invalid and without each id, version or path that failed a
- * check. */
+ * "pod-path", "pod-group", "pod-version", "pod-failed". `ret_requests` is set in this case, too: it
+ * has the requests that could be read, marked as invalid and without each id, version or path that
+ * failed a check. */
 int protocol_read(const struct pod *pod, const struct protocol_rules *rules,
                   struct pod_requests *ret_requests, struct error *error);
