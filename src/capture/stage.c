@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -117,6 +118,9 @@ int capture_delete_snapshot(struct capture *capture)
     /* CRIU's links to deleted files go first: they are recognised by the permanent names, which are
      * deleted with the snapshot. */
     remap_remove_links(capture->extra_state.remaps);
-    snapshot_writer_free(STEAL_PTR(capture->snapshot.writer)); /* it uses the snapshot */
+    /* The lock would keep the snapshot from being deleted. Closing the directory does not release
+     * it, because the broker and other children have it open, too. */
+    (void)flock(snapshot_writer_directory(writer), LOCK_UN);
+    snapshot_writer_free(STEAL_PTR(capture->snapshot.writer));
     return store_delete(capture->request->store, reference, NULL);
 }
