@@ -38,6 +38,7 @@ class Program:
                            "--", *command)
         self.settle(answer)
         wait_until(lambda: "ready" in self.lines(), "the workload")
+        self.pids = tree(self.pid)  # it may have started children since
 
     def settle(self, answer):
         self.pid = answer["pid"]
