@@ -111,6 +111,11 @@ static struct noted_memory *note_find(pid_t pid)
     return NULL;
 }
 
+bool cuda_memory_is_noted(pid_t pid)
+{
+    return note_find(pid) != NULL;
+}
+
 void cuda_memory_note(pid_t pid)
 {
     CLEANUP(free_ptr) struct cuda_devices *devices = allocate(sizeof *devices);

@@ -39,3 +39,6 @@ int cuda_memory_check(const struct cuda_memory_need *needs, size_t count,
  */
 void cuda_memory_note(pid_t pid);
 int cuda_memory_await(pid_t pid, struct error *error);
+
+/* Whether cuda_memory_await() has anything to do. */
+bool cuda_memory_is_noted(pid_t pid);

@@ -7,7 +7,9 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/file.h"
 #include "basic/text.h"
+#include "proc/process.h"
 
 bool process_maps_libcuda(pid_t pid)
 {
@@ -23,4 +25,14 @@ bool process_maps_libcuda(pid_t pid)
             return true;
     }
     return false;
+}
+
+bool process_is_in_cuda_job(pid_t pid)
+{
+    enum { ENVIRONMENT_MAXIMUM = 8 << 20 };
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/environ", (int)pid), *environment = NULL;
+    size_t length = 0;
+
+    return file_read(AT_FDCWD, path, ENVIRONMENT_MAXIMUM, &environment, &length) < 0 ||
+           process_find_variable(environment, length, "CUDA_CHECKPOINT_JOB_FILE");
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether a process uses CUDA at all, found out without the vendor's library. */
+/* How a process uses CUDA, found out without the vendor's library. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,3 +7,7 @@
 
 /* Returns true if /proc/<pid>/maps has libcuda.so; false also when it can't be read. */
 bool process_maps_libcuda(pid_t pid);
+
+/* Whether a process was started by NVIDIA's `cuda-checkpoint --launch-job`. The driver must save
+ * and restore the processes of a job one after the other. True if the environment can't be read. */
+bool process_is_in_cuda_job(pid_t pid);

@@ -5,9 +5,12 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/text.h"
+#include "copy/parallel.h"
 #include "cuda/device-path.h"
 #include "cuda/gpu-memory.h"
 #include "cuda/huge-pages.h"
+#include "cuda/mapped.h"
 #include "proc/thread-id.h"
 
 static int staged_inspect(const struct cuda_driver *driver, pid_t pid, pid_t *ret_thread,
@@ -62,28 +65,72 @@ static int staged_quiesce(const struct device_group *group, unsigned timeout_mse
     return 0;
 }
 
+/* Checkpoints or restores of all processes of a group. */
+struct driver_calls {
+    const struct device_group *group;
+    bool *saved; /* for checkpoints: those that have succeeded; NULL: restores */
+    const struct cuda_device_map *map;
+    atomic_size_t next;
+};
+
+static int make_driver_calls(void *context, unsigned thread, const atomic_bool *stop,
+                             struct error *error)
+{
+    struct driver_calls *calls = context;
+    const struct device_group *group = calls->group;
+    size_t i;
+    int r = 0;
+
+    (void)thread;
+    while (r == 0 && !atomic_load(stop) && (i = atomic_fetch_add(&calls->next, 1)) < group->count) {
+        pid_t pid = group->processes[i].pid;
+
+        if (calls->saved) {
+            r = cuda_checkpoint(group->driver, pid, error);
+            calls->saved[i] = r == 0;
+        } else {
+            r = cuda_restore(group->driver, pid, calls->map, error);
+        }
+    }
+    return r;
+}
+
+/* The driver works in a thread of each process, and the caller only waits. But processes that need
+ * their former room on the GPU again go one by one, or each would count the same free memory. */
+static int run_driver_calls(struct driver_calls *calls, struct error *error)
+{
+    const struct device_group *group = calls->group;
+    unsigned threads = (unsigned)group->count;
+
+    for (size_t i = 0; threads > 1 && i < group->count; i++) {
+        pid_t pid = group->processes[i].pid;
+
+        if (process_is_in_cuda_job(pid) || (!calls->saved && cuda_memory_is_noted(pid)))
+            threads = 1;
+    }
+    return parallel_run(threads, make_driver_calls, calls, error);
+}
+
 static int staged_save(const struct device_group *group, int sink, struct error *error)
 {
     CLEANUP(huge_pages_end) struct leaf pages = huge_pages_begin(HUGE_PAGES_SETTING);
+    CLEANUP(free_ptr) bool *saved = allocate((group->count + 1) * sizeof *saved);
+    int r;
 
     (void)pages; /* its end matters */
     (void)sink;
     for (size_t i = 0; i < group->count; i++) {
-        const struct cuda_process *process = &group->processes[i];
-        int r;
-
         /* Other paths also use this function. Memory that has left a process on its path stays on
          * the GPU, and NVML may still count it. */
-        if (device_path_at(process->path) == &device_path_staged)
-            cuda_memory_note(process->pid);
-        r = cuda_checkpoint(group->driver, process->pid, error);
-        if (r == 0)
-            continue;
-        while (i-- > 0)
-            (void)cuda_restore(group->driver, group->processes[i].pid, NULL, NULL);
-        return r;
+        if (device_path_at(group->processes[i].path) == &device_path_staged)
+            cuda_memory_note(group->processes[i].pid);
     }
-    return 0;
+    r = run_driver_calls(&(struct driver_calls){.group = group, .saved = saved}, error);
+    for (size_t i = group->count; r < 0 && i-- > 0;) {
+        if (saved[i])
+            (void)cuda_restore(group->driver, group->processes[i].pid, NULL, NULL);
+    }
+    return r;
 }
 
 /* The memory has gone with the process. */
@@ -97,14 +144,10 @@ static int staged_release(const struct device_group *group, struct error *error)
 static int staged_load(const struct device_group *group, int source,
                        const struct cuda_device_map *map, struct error *error)
 {
-    (void)source;
-    for (size_t i = 0; i < group->count; i++) {
-        int r = cuda_restore(group->driver, group->processes[i].pid, map, error);
+    int r = cuda_driver_initialize(group->driver, error); /* before there are threads */
 
-        if (r < 0)
-            return r;
-    }
-    return 0;
+    (void)source;
+    return r < 0 ? r : run_driver_calls(&(struct driver_calls){.group = group, .map = map}, error);
 }
 
 /* Takes a step for each process, even if it fails for another. Returns the first error. */

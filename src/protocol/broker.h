@@ -10,8 +10,11 @@
  * Processes are identified by pidfd, because the plugin may be in another pid namespace than the
  * broker. After HELLO the broker accepts requests only from the process that has sent it.
  *
- *     dump      HELLO, for each task: TASK [SAVE ...], VERDICT, [for each saved task: LOAD], BYE
- *     restore   HELLO, for each task: TASK [LOAD ...], BYE
+ *     dump      HELLO, TASK ..., READY ... SAVE, [TASK ...], VERDICT, [READY ... LOAD], BYE
+ *     restore   HELLO, TASK ..., READY ... LOAD, [TASK ...], BYE
+ *
+ * CRIU has stopped all tasks before it calls the plugin for the first one. So the broker handles
+ * all of them at once, as soon as it knows the last one.
  */
 #pragma once
 
@@ -25,7 +28,7 @@
  * name. */
 #define BROKER_PLUGIN_NAME "stasis_plugin"
 
-enum { BROKER_PROTOCOL_VERSION = 2 };
+enum { BROKER_PROTOCOL_VERSION = 3 };
 
 enum broker_stage {
     BROKER_STAGE_DUMP = 1,
@@ -38,8 +41,10 @@ enum broker_message {
     BROKER_HELLO = 1,
     /* Asks whether the broker has to handle this stopped task (pidfd). */
     BROKER_TASK,
-    /* The broker saves the data of a task that CRIU must not dump, or loads the data that CRIU did
-     * not restore. BROKER_WORK: send the request again, with `thread` as in this reply. */
+    /* The thread of this task (pidfd) runs now. */
+    BROKER_READY,
+    /* For all tasks that are ready, the broker saves the data that CRIU must not dump, or loads the
+     * data that CRIU did not restore. */
     BROKER_SAVE,
     BROKER_LOAD,
     /* The dump has ended with `result`. BROKER_WORK: the processes continue to run, so each saved
@@ -63,7 +68,7 @@ struct broker_request {
     uint32_t message; /* enum broker_message */
     uint32_t stage;   /* enum broker_stage */
     int32_t result;
-    uint64_t mask; /* SAVE, LOAD: signal mask of the running thread, to restore it if CRIU dies */
+    uint64_t mask; /* READY: signal mask of the running thread, to restore it if CRIU dies */
     char text[256];
 };
 
@@ -72,6 +77,7 @@ struct broker_reply {
     /* The thread of the task that has to run while the broker handles the task, as an id in CRIU's
      * pid namespace. 0: all threads stay stopped. */
     int32_t thread;
+    uint32_t missing;          /* TASK: how many more tasks the broker expects */
     uint32_t deadline_msec;    /* HELLO: maximum time for any reply; 0: no limit */
     struct error_packet error; /* has to be last, because its length varies */
 };

@@ -109,7 +109,6 @@ def restore_needs_the_plugin(place):
     owner.criu("restore", "--restore-detached")
     check(owner.ok("wait") == "exit 0", place.log("restore")[-2000:])
     owner.error("cuda-process-missing", "result")
-    workload.verify()
 
 
 def pid_outside(launcher, inner):

@@ -25,23 +25,17 @@
 struct task {
     pid_t pid;
     pid_t thread; /* the thread that has to run while the broker works on the task; 0: none */
+    bool has_work;
+    struct resumed_thread resumed;
 };
 
-/* In a dump: the tasks that were to be saved, in order. In a restore: all tasks so far. */
+/* All tasks so far. */
 static struct task *tasks;
 static size_t task_count;
 static bool broker_has_work; /* the broker has to work on some tasks */
 static bool restore_failed;
 
 enum { NVIDIA_MAJOR = 195 };
-
-static int task_remember(const struct task *task)
-{
-    if (ARRAY_GROW(tasks, task_count) < 0)
-        return -ENOMEM;
-    tasks[task_count++] = *task;
-    return 0;
-}
 
 /* Reports a problem to CRIU's log, and to the broker: its owner may never read that log. */
 static void problem_report(const char *text)
@@ -55,28 +49,15 @@ static void problem_report(const char *text)
         (void)channel_request(&request, 0, NULL, NULL, &reply);
 }
 
-/* Asks the broker about a task. Returns 1 when the broker has to work on it, with the thread that
- * has to run; 0 when not; or a negative errno. */
-static int task_offer(struct task *task)
-{
-    struct broker_request request = {.message = BROKER_TASK};
-    struct broker_reply reply;
-    int r = channel_request(&request, task->pid, NULL, NULL, &reply);
-
-    if (r < 0) {
-        criu_log(CRIU_LOG_ERROR, "process %d: %s", (int)task->pid, reply.error.message);
-        return r;
-    }
-    task->thread = reply.thread;
-    return reply.action == BROKER_WORK ? 1 : 0;
-}
-
 /* Called while the broker works. */
 static int keep_running(void *context)
 {
     struct broker_request request = {.message = BROKER_REPORT, .result = -EDEADLK};
-    int r = thread_keep_running(context);
+    int r = 0;
 
+    (void)context;
+    for (size_t i = 0; r == 0 && i < task_count; i++)
+        r = thread_keep_running(&tasks[i].resumed);
     /* The error ends the wait and closes the channel. Then CRIU fails and lets all threads run,
      * which resolves the deadlock. */
     if (r == -EDEADLK) {
@@ -98,57 +79,82 @@ static int thread_problem(const char *what, const struct task *task, int result)
     return result;
 }
 
-/* Sends one request while the task's thread runs, and no other thread of it. */
-static int task_move_once(enum broker_message message, const struct task *task,
-                          struct broker_reply *ret_reply)
+/* `pid`: the task that the request is about, or 0. */
+static int request_work(struct broker_request *request, pid_t pid, struct broker_reply *ret_reply)
 {
-    struct broker_request request = {.message = message};
-    struct resumed_thread thread = {.tid = 0};
-    int r = task->thread ? thread_resume(task->thread, &thread) : 0, stopped;
+    int r = channel_request(request, pid, keep_running, NULL, ret_reply);
+
+    if (r < 0)
+        criu_log(CRIU_LOG_ERROR, "%s", ret_reply->error.message);
+    return r;
+}
+
+static int task_resume_thread(struct task *task)
+{
+    struct broker_request request = {.message = BROKER_READY};
+    struct broker_reply reply;
+    int r = task->thread ? thread_resume(task->thread, &task->resumed) : 0;
 
     if (r < 0)
         return thread_problem("resume", task, r);
     /* If CRIU is killed from here on, the broker restores the mask. */
-    request.mask = thread.mask;
-    r = channel_request(&request, task->pid, keep_running, &thread, ret_reply);
-    stopped = thread_stop(&thread);
-    if (r < 0)
-        criu_log(CRIU_LOG_ERROR, "process %d: %s", (int)task->pid, ret_reply->error.message);
-    if (stopped < 0)
-        (void)thread_problem("stop", task, stopped);
-    return r < 0 ? r : stopped;
+    request.mask = task->resumed.mask;
+    return request_work(&request, task->pid, &reply);
 }
 
-/* Repeats the request until the broker has no more work with the task. */
-static int task_move(enum broker_message message, const struct task *task)
+/* Sends a request while one thread of each task with work runs, and no other thread. */
+static int tasks_move(enum broker_message message)
 {
-    struct broker_reply reply = {.action = BROKER_WORK, .thread = task->thread};
-    int r = 0;
+    struct broker_request request = {.message = message};
+    struct broker_reply reply;
+    int r = 0, next;
 
-    while (r == 0 && reply.action == BROKER_WORK) {
-        const struct task now = {.pid = task->pid, .thread = reply.thread};
-
-        r = task_move_once(message, &now, &reply);
+    for (size_t i = 0; i < task_count; i++) {
+        next = tasks[i].has_work ? task_resume_thread(&tasks[i]) : 0;
+        r = r < 0 ? r : next;
+    }
+    /* One task that has ended must not keep the others from getting their data back. */
+    next = r == 0 || message == BROKER_LOAD ? request_work(&request, 0, &reply) : 0;
+    r = r < 0 ? r : next;
+    for (size_t i = 0; i < task_count; i++) {
+        next = thread_stop(&tasks[i].resumed);
+        tasks[i].resumed.tid = 0;
+        if (next < 0)
+            (void)thread_problem("stop", &tasks[i], next);
+        r = r < 0 ? r : next;
     }
     return r;
 }
 
-static int checkpoint_devices(int pid)
+/* Asks the broker about a task, and sends `message` if it was the last one that the broker expects.
+ * Returns 1 if the broker has work with the task, 0 if not, or a negative errno. */
+static int task_offer(pid_t pid, enum broker_message message)
 {
-    struct task task = {.pid = pid};
-    int r;
+    struct broker_request request = {.message = BROKER_TASK};
+    struct broker_reply reply;
+    int r = request_work(&request, pid, &reply);
 
-    if (!broker_has_work)
-        return -ENOTSUP;
-    r = task_offer(&task);
-    if (r <= 0)
-        return r < 0 ? r : -ENOTSUP;
-    r = task_remember(&task);
     if (r < 0)
         return r;
-    criu_log(CRIU_LOG_INFO, "saving what process %d keeps out of the images (thread %d)", pid,
-             (int)task.thread);
-    return task_move(BROKER_SAVE, &task);
+    if (ARRAY_GROW(tasks, task_count) < 0)
+        return -ENOMEM;
+    tasks[task_count++] =
+        (struct task){.pid = pid, .thread = reply.thread, .has_work = reply.action == BROKER_WORK};
+    if (reply.action != BROKER_WORK)
+        return 0;
+    criu_log(CRIU_LOG_INFO, "process %d has data outside the images (thread %d)", (int)pid,
+             (int)reply.thread);
+    r = reply.missing == 0 ? tasks_move(message) : 0;
+    return r < 0 ? r : 1;
+}
+
+static int checkpoint_devices(int pid)
+{
+    int r = broker_has_work ? task_offer(pid, BROKER_SAVE) : 0;
+
+    if (r < 0)
+        return r;
+    return r > 0 ? 0 : -ENOTSUP;
 }
 
 static void restore_give_up(void)
@@ -163,28 +169,17 @@ static void restore_give_up(void)
 
 static int resume_devices_late(int pid)
 {
-    struct task task = {.pid = pid};
     int r;
 
     if (!broker_has_work)
         return -ENOTSUP;
-    r = task_remember(&task);
-    if (r == 0 && !restore_failed) {
-        r = task_offer(&task);
-        if (r == 0)
-            return -ENOTSUP;
-    }
-    if (r == 1) {
-        criu_log(CRIU_LOG_INFO, "loading what process %d had kept out of the images (thread %d)",
-                 pid, (int)task.thread);
-        r = task_move(BROKER_LOAD, &task);
-    }
-    if (r < 0 || restore_failed) {
+    r = restore_failed ? -ECANCELED : task_offer(pid, BROKER_LOAD);
+    if (r < 0) {
         (void)kill(pid, SIGKILL);
         restore_give_up();
-        return r < 0 ? r : -ECANCELED;
+        return r;
     }
-    return 0;
+    return r > 0 ? 0 : -ENOTSUP;
 }
 
 /* Whether a descriptor is a device of NVIDIA. `name`: the path of the file. */
@@ -307,10 +302,7 @@ static void dump_end(int dump_result)
         return;
     /* Unless the snapshot was committed, the broker loads everything again before CRIU lets the
      * tasks run. */
-    for (size_t i = task_count; i-- > 0;) {
-        criu_log(CRIU_LOG_INFO, "loading what process %d had before", (int)tasks[i].pid);
-        (void)task_move(BROKER_LOAD, &tasks[i]);
-    }
+    (void)tasks_move(BROKER_LOAD);
 }
 
 static void plugin_exit(int stage, int result)

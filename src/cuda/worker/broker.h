@@ -25,6 +25,9 @@ struct expected_process {
     /* In a dump the id is that of the broker's pid namespace. In a restore it is that of the
      * process's own pid namespace, and the thread is unknown. */
     struct cuda_process process;
+    struct cuda_process task; /* with the ids of the broker, once CRIU has named it; else pid 0 */
+    bool ready;               /* CRIU lets its thread run, with all signals blocked */
+    uint64_t mask;            /* the original signal mask of that thread */
     bool moved;
 };
 
@@ -42,9 +45,6 @@ struct plugin_session {
     bool criu_failed;   /* CRIU has said so, and reports the error itself */
     struct error error; /* the first error */
     double seconds;
-    /* The thread that CRIU has let run last, and its original signal mask. */
-    pid_t mask_tid;
-    uint64_t mask;
 };
 
 struct broker {

@@ -9,6 +9,7 @@
 #include "basic/clock.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
+#include "cuda/mapped.h"
 #include "cuda/thread-mask.h"
 #include "cuda/worker/broker.h"
 
@@ -146,6 +147,9 @@ static int task_answer(struct broker *broker, int pidfd, struct broker_reply *re
         return r;
     reply->action = BROKER_WORK;
     reply->thread = thread;
+    expected->task = task;
+    for (size_t i = 0; i < broker->plugin_session.count; i++)
+        reply->missing += broker->plugin_session.expected[i].task.pid == 0;
     return 0;
 }
 
@@ -159,65 +163,118 @@ static int ignore_stop(const struct cuda_process *task, int result, struct error
     return 0;
 }
 
-/* Moves the device memory of a task. After a failed dump the source gets its memory back by
- * whatever steps are necessary. A restored task is loaded, and continues. */
-static int task_move(struct broker *broker, enum broker_message message,
-                     const struct cuda_process *task, struct error *error)
+static int ready_answer(struct plugin_session *session, const struct broker_request *request,
+                        int pidfd, struct error *error)
 {
-    const struct plugin_session *session = &broker->plugin_session;
-    struct worker_request request = {.step = STEP_SAVE,
-                                     .processes = task,
-                                     .count = 1,
-                                     .text = session->device_map,
-                                     .directory = session->directory};
-    int r;
-
-    if (message == BROKER_LOAD) {
-        if (session->stage == BROKER_STAGE_DUMP)
-            return ignore_stop(task, quiesced_abort_one(broker, task, error), error);
-        request.step = STEP_LOAD;
-        if (broker_owner_gone(broker))
-            return error_set(error, "interrupted", ECANCELED, "The restore was abandoned");
-    } else {
-        quiesced_keep_sink(broker, &request);
-    }
-    r = device_leaves_do(&broker->leaves, &request, 0, NULL, error);
-    if (r < 0 || request.step != STEP_LOAD)
-        return r;
-    request.step = STEP_RESUME;
-    return ignore_stop(task, device_leaves_do(&broker->leaves, &request, 0, NULL, error), error);
-}
-
-static int move_answer(struct broker *broker, const struct broker_request *request, int pidfd,
-                       struct error *error)
-{
-    struct plugin_session *session = &broker->plugin_session;
-    uint64_t start = clock_now_usec();
     struct expected_process *expected;
-    struct cuda_process task;
-    pid_t pid, thread;
+    pid_t pid;
     int r = expected_find(session, pidfd, &expected, &pid, error);
 
-    if (r == 0 && !expected)
-        r = error_set(error, "cuda-worker-failed", ENOENT, "CRIU named an unknown process");
     if (r < 0)
         return r;
-    if (task_inspect(broker, &expected->process, pid, &task, &thread, NULL) < 0)
-        task = (struct cuda_process){
-            .pid = pid, .path = expected->process.path, .gpu = expected->process.gpu};
-    session->mask_tid = task.restore_tid;
-    session->mask = request->mask;
-    r = task_move(broker, (enum broker_message)request->message, &task, error);
-    session->seconds += clock_seconds_since(start);
-    if (r < 0)
-        return r;
-    expected->moved = true;
-    /* Some paths need threads of the process to return its memory. Those processes stay in the list
-     * until CRIU has let them run. */
-    if (request->message == BROKER_LOAD &&
-        (session->stage == BROKER_STAGE_RESTORE || !device_path_at(task.path)->returns_late))
-        quiesced_remove(broker, pid);
+    if (!expected || expected->task.pid != pid)
+        return error_set(error, "cuda-worker-failed", ENOENT, "CRIU named an unknown process");
+    expected->ready = true;
+    expected->mask = request->mask;
     return 0;
+}
+
+/* Takes a step for all of its processes, at the same time if the driver allows it. */
+static int tasks_do(struct broker *broker, const struct worker_request *request,
+                    struct error *error)
+{
+    struct worker_request part = *request;
+    int r = 0;
+
+    for (size_t i = 0; part.count > 1 && i < request->count; i++) {
+        if (process_is_in_cuda_job(request->processes[i].pid))
+            part.count = 1;
+    }
+    for (; r == 0 && part.processes < request->processes + request->count;
+         part.processes += part.count)
+        r = device_leaves_do(&broker->leaves, &part, 0, NULL, error);
+    return r;
+}
+
+/* Loads restored tasks, and lets them continue. */
+static int tasks_load(struct broker *broker, const struct worker_request *request,
+                      struct error *error)
+{
+    int r = broker_owner_gone(broker)
+                ? error_set(error, "interrupted", ECANCELED, "The restore was abandoned")
+                : tasks_do(broker, request, error);
+
+    for (size_t i = 0; r == 0 && i < request->count; i++) {
+        const struct worker_request resume = {
+            .step = STEP_RESUME, .processes = &request->processes[i], .count = 1, .directory = -1};
+
+        r = ignore_stop(resume.processes,
+                        device_leaves_do(&broker->leaves, &resume, 0, NULL, error), error);
+    }
+    return r;
+}
+
+/* Gives the tasks of a source their memory back, by whatever steps are necessary. A failure of one
+ * does not affect the others. */
+static int tasks_return(struct broker *broker, const struct worker_request *request,
+                        struct error *error)
+{
+    CLEANUP(free_ptr) struct cuda_process *late = allocate((request->count + 1) * sizeof *late);
+    struct worker_request load = {.step = STEP_LOAD, .processes = late, .directory = -1};
+    int first = 0;
+
+    /* The memory of these has stayed on the GPU, so they don't compete for room there. The driver
+     * loads their state at the same time. After an error, the loop below finds what is left. */
+    for (size_t i = 0; i < request->count; i++) {
+        if (device_path_at(request->processes[i].path)->returns_late)
+            late[load.count++] = request->processes[i];
+    }
+    if (load.count > 1 && plugin_session_all_moved(&broker->plugin_session))
+        (void)tasks_do(broker, &load, NULL);
+    for (size_t i = request->count; i-- > 0;) {
+        const struct cuda_process *task = &request->processes[i];
+        CLEANUP(error_done) struct error own = ERROR_INIT;
+        int r = ignore_stop(task, quiesced_abort_one(broker, task, &own), &own);
+
+        /* Some paths need threads of the process to return its memory. Those processes stay in the
+         * list until CRIU has let them run. */
+        if (r == 0 && !device_path_at(task->path)->returns_late)
+            quiesced_remove(broker, task->pid);
+        if (r < 0 && first == 0) {
+            first = r;
+            error_move(error, &own);
+        }
+    }
+    return first;
+}
+
+static int move_answer(struct broker *broker, enum broker_message message, struct error *error)
+{
+    struct plugin_session *session = &broker->plugin_session;
+    CLEANUP(free_ptr) struct cuda_process *tasks = allocate((session->count + 1) * sizeof *tasks);
+    struct worker_request request = {.step = message == BROKER_SAVE ? STEP_SAVE : STEP_LOAD,
+                                     .processes = tasks,
+                                     .text = session->device_map,
+                                     .directory = session->directory};
+    uint64_t start = clock_now_usec();
+    int r;
+
+    for (size_t i = 0; i < session->count; i++) {
+        if (session->expected[i].ready)
+            tasks[request.count++] = session->expected[i].task;
+    }
+    if (message == BROKER_SAVE) {
+        quiesced_keep_sink(broker, &request);
+        r = tasks_do(broker, &request, error);
+    } else if (session->stage == BROKER_STAGE_RESTORE) {
+        r = tasks_load(broker, &request, error);
+    } else {
+        r = tasks_return(broker, &request, error);
+    }
+    session->seconds += clock_seconds_since(start);
+    for (size_t i = 0; r == 0 && i < session->count; i++)
+        session->expected[i].moved |= session->expected[i].ready;
+    return r;
 }
 
 static int request_answer(struct broker *broker, const struct broker_request *request, int *pidfd,
@@ -225,16 +282,23 @@ static int request_answer(struct broker *broker, const struct broker_request *re
 {
     struct plugin_session *session = &broker->plugin_session;
 
-    /* The plugin has restored the mask of the previous thread before it sends another message. */
-    session->mask_tid = 0;
+    /* The plugin has stopped the threads and restored their masks before it sends one of these. */
+    if (request->message == BROKER_TASK || request->message == BROKER_VERDICT ||
+        request->message == BROKER_BYE ||
+        (request->message == BROKER_REPORT && request->result == -EDEADLK)) {
+        for (size_t i = 0; i < session->count; i++)
+            session->expected[i].ready = false;
+    }
     switch (request->message) {
     case BROKER_HELLO:
         return greeting_answer(session, request, pidfd, reply, error);
     case BROKER_TASK:
         return task_answer(broker, *pidfd, reply, error);
+    case BROKER_READY:
+        return ready_answer(session, request, *pidfd, error);
     case BROKER_SAVE:
     case BROKER_LOAD:
-        return move_answer(broker, request, *pidfd, error);
+        return move_answer(broker, (enum broker_message)request->message, error);
     case BROKER_VERDICT:
         session->verdict_given = true;
         session->criu_failed = request->result != 0;
@@ -350,7 +414,7 @@ static void unfinished_report(const struct broker *broker, struct plugin_session
         return;
     }
     for (size_t i = 0; i < session->count && !session->criu_failed; i++) {
-        if (!session->expected[i].moved) {
+        if (session->expected[i].task.pid == 0) {
             (void)error_set(&session->error, "cuda-process-missing", 0,
                             "CRIU has not found the CUDA process %d",
                             (int)session->expected[i].process.pid);
@@ -369,9 +433,13 @@ void plugin_session_end(struct broker *broker)
         return;
     session->over = true;
     unfinished_report(broker, session);
-    /* CRIU has ended while it let this thread run with all signals blocked. */
-    if (session->mask_tid > 0 && pid_levels_of(session->mask_tid, 0, &levels) == 0)
-        (void)thread_mask_repair(session->mask_tid, session->mask_tid, session->mask);
+    /* CRIU has ended while it let these threads run with all signals blocked. */
+    for (size_t i = 0; i < session->count; i++) {
+        pid_t thread = session->expected[i].ready ? session->expected[i].task.restore_tid : 0;
+
+        if (thread > 0 && pid_levels_of(thread, 0, &levels) == 0)
+            (void)thread_mask_repair(thread, thread, session->expected[i].mask);
+    }
     if (session->stage == BROKER_STAGE_DUMP && !broker->committed && !broker->copied_from &&
         quiesced_abort(broker, &error) < 0 && !session->error.code)
         error_move(&session->error, &error);
