@@ -11,6 +11,7 @@ image is pulled. Printed are medians in seconds. As root, and DIR has to be on a
 import json
 import os
 import pathlib
+import shutil
 import statistics
 import subprocess
 import sys
@@ -26,6 +27,9 @@ def drop_pages(directory):
         with open(path, "rb") as file:
             os.fsync(file.fileno())
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    if not shutil.which("fincore"):
+        print("fincore is not installed, so the page cache was not checked", file=sys.stderr)
+        return
     done = subprocess.run(["fincore", "--bytes", "--noheadings", "--output", "RES", *files], check=True,
                           capture_output=True, text=True)
     left = sum(map(int, done.stdout.split()))

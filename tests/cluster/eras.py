@@ -14,6 +14,7 @@ import pages  # noqa: E402
 import shapes  # noqa: E402
 import suite  # noqa: E402
 from api import wait_until  # noqa: E402
+from eras_groups import test_group  # noqa: E402
 from eras_storage import STORAGE_TESTS  # noqa: E402
 from product import NAMESPACE, events_of, pod_of_job, wait_event, wait_job  # noqa: E402
 from harness import Failure, equal, expect  # noqa: E402
@@ -425,7 +426,7 @@ def test_bad_requests(cluster, product_):
         expect(len(told) == 1 and told[0].get("count", 1) == 1, f"one event of {name}, seen {told}")
 
 
-TESTS = [test_first_steps, test_not_ready, test_chrek, test_signals, test_control, test_secrets,
+TESTS = [test_first_steps, test_not_ready, test_chrek, test_signals, test_control, test_group, test_secrets,
          test_prefetch, test_not_restorable, test_tried_again, test_late_agent, test_cure,
          test_ends_at_once, test_ends_meanwhile, test_refused, test_failed_capture, test_bad_requests, *STORAGE_TESTS]
 

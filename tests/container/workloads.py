@@ -21,6 +21,7 @@ import bed  # noqa: E402
 import cases_advisories  # noqa: E402
 import cases_authority  # noqa: E402
 import cases_files  # noqa: E402
+import cases_groups  # noqa: E402
 import cases_inside  # noqa: E402
 import cases_matrix  # noqa: E402
 import cases_neighbours  # noqa: E402
@@ -52,7 +53,7 @@ def all_cases(settings):
     kinds = {line.split("\t")[0]: line.split("\t")[1] for line in listing.splitlines()}
     cases = [*cases_servers.cases(), *cases_shapes.cases(kinds), *cases_matrix.cases(),
              *cases_advisories.cases(), *cases_authority.cases(), *cases_files.cases(),
-             *cases_inside.cases(), *cases_neighbours.cases(),
+             *cases_groups.cases(), *cases_inside.cases(), *cases_neighbours.cases(),
              *cases_rehearsal.cases(), *cases_target.cases()]
     return [case for case in cases
             if any(fnmatch.fnmatch(case[0], pattern) for pattern in settings.only or ["*"])]

@@ -8,7 +8,7 @@ import sys
 
 from place import GPU_A, PostDump, fake_only, main, restore, status_field, test
 
-from harness import Skip, alive, check, wait_until
+from harness import Skip, alive, check, read, tree, wait_until
 
 
 def capture(place, workload, *arguments):
@@ -222,6 +222,28 @@ def capture_criu_killed_in_the_hook(place):
     owner.error("cuda-plugin-lost", "result")
     check(owner.ok("states") == "running", "brought back")
     check(masks(owner, workload.pid) == before, "with its signal mask")
+    workload.verify()
+
+
+@fake_only
+def processes_are_saved_at_the_same_time(place):
+    """All their threads run for the driver, and get their masks back if CRIU is killed then."""
+    workload = place.workload("--processes", 3)
+    owner = place.owner()
+    threads, before = owner.find(workload.pid), masks(owner, workload.pid)
+    owner.ok("lock", 10000)
+    owner.ok("capture-plugin")
+    place.machine("hang checkpoint")
+    criu = owner.criu("dump", "-t", workload.pid)
+    wait_until(lambda: any(read(f"/proc/{pid}/comm") == "cuda-worker\n" and
+                           len(os.listdir(f"/proc/{pid}/task")) == 3 for pid in tree(os.getpid())),
+               "three calls of the driver")
+    check(all(int(status_field(*thread, "SigBlk"), 16) == ALL_BUT_TRAP for thread in threads), "three threads")
+    os.kill(criu, signal.SIGKILL)
+    owner.ok("wait")
+    place.machine()
+    owner.error("cuda-plugin-lost", "result")
+    check(masks(owner, workload.pid) == before, "signal masks as before")
     workload.verify()
 
 

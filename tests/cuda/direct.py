@@ -795,5 +795,16 @@ def program_that_loses_its_descriptors(place):
     source.verify()
 
 
+@fake_only
+def huge_pages_do_not_fill_gaps(place):
+    source = Program(place, sys.executable, pathlib.Path(__file__).with_name("sparse-workload.py"))
+    before = int(status_field(source.pid, source.pid, "RssAnon").split()[0])
+    source.save()
+    source.restore()
+    after = int(status_field(source.pid, source.pid, "RssAnon").split()[0])
+    source.verify()
+    check(after < before * 1.2, f"{before} KiB before the checkpoint, {after} KiB after the restore")
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -16,6 +16,8 @@ cuda_driver_rules = executable('cuda-driver-rules', 'driver-rules.c', 'rules-mem
   'rules-work.c', kwargs: cuda_linked)
 cuda_pair_workload = executable('cuda-pair-workload', 'pair-workload.c', kwargs: cuda_linked)
 cuda_rank_workload = executable('cuda-rank-workload', 'rank-workload.c', kwargs: cuda_linked)
+cuda_socket_rank_workload = executable('cuda-socket-rank-workload', 'socket-rank-workload.c',
+  kwargs: cuda_linked)
 cuda_direct_workload_linked = executable('cuda-direct-workload-linked', 'direct-workload.c',
   c_args: '-DLINKED', kwargs: cuda_linked)
 cuda_direct_workload = executable('cuda-direct-workload', 'direct-workload.c',
@@ -76,6 +78,15 @@ test('cuda-ranks', python, args: [harness_program, files('ranks.py')], protocol:
   env: {
     'CUDA_PAIR_WORKLOAD': cuda_pair_workload.full_path(),
     'CUDA_RANK_WORKLOAD': cuda_rank_workload.full_path(),
+    'FAKE_CUDA': fake_cuda_directory,
+    'SNAPSHOTCTL': snapshotctl.full_path(),
+  })
+
+test('cuda-groups', python, args: [harness_program, files('groups.py')], protocol: 'tap', timeout: 600,
+  suite: 'root',
+  depends: [snapshotctl, cuda_socket_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml],
+  env: {
+    'CUDA_SOCKET_RANK_WORKLOAD': cuda_socket_rank_workload.full_path(),
     'FAKE_CUDA': fake_cuda_directory,
     'SNAPSHOTCTL': snapshotctl.full_path(),
   })

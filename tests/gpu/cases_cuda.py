@@ -322,15 +322,16 @@ def case_rules(case, env):
 def case_suite(case, env):
     """Owners, brokers and CRIU killed at every step; a tree with two device paths."""
     found = tools_of_tests(case, env, "cuda-owner", "cuda-workload", "cuda-direct-workload",
-                           "stasis_plugin.so")
+                           "cuda-socket-rank-workload", "stasis_plugin.so")
     if not found:
         return
     programs = {
         "CUDA_CHECKPOINT": str(env.cuda_checkpoint), "SNAPSHOTCTL": str(env.snapshotctl),
         "CUDA_OWNER": str(found["cuda-owner"]), "CUDA_WORKLOAD": str(found["cuda-workload"]),
         "CUDA_DIRECT_WORKLOAD": str(found["cuda-direct-workload"]),
+        "CUDA_SOCKET_RANK_WORKLOAD": str(found["cuda-socket-rank-workload"]),
         "CRIU_PLUGINS": str(found["stasis_plugin.so"].parent), "CRIU": str(env.criu)}
-    for name in ("command", "owner", "capture", "restore", "paths"):
+    for name in ("command", "owner", "capture", "restore", "paths", "groups"):
         check_tap(case, case.run([env.python, env.source / f"tests/cuda/{name}.py", "--real"], 240,
                                  env=programs))
 

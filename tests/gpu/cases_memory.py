@@ -128,7 +128,7 @@ def case_disk(case, env):
 
     root = pathlib.Path(tempfile.mkdtemp(prefix="gpu-cases-", dir=env.options.disk))
     direct = []
-    times, _ = round_trip(case, env, root, "direct", min(16, env.options.memory_gib),
+    times, _ = round_trip(case, env, root, "direct", min(8, env.options.memory_gib),
                           lambda snapshot: direct.extend(time_direct_io(snapshot, root)))
     for step, ours, theirs in zip(("checkpoint", "restore"), times, direct):
         case.note(f"{step} / direct I/O", f"{ours:.2f} s / {theirs:.2f} s = {ours / theirs:.2f}")

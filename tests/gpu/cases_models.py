@@ -44,8 +44,8 @@ def llama_argv(env):
             "--size", env.options.llama_size, "--device", env.options.llama_device]
 
 
-def llama_tokens(case, seconds=120):
-    answer = tcp_ask(LLAMA_PORT, {"ids": PROMPT, "count": 24}, case.left(seconds)) or {}
+def llama_tokens(case, count=24):
+    answer = tcp_ask(LLAMA_PORT, {"ids": PROMPT, "count": count}, case.left(120)) or {}
     return answer.get("ids")
 
 
@@ -110,19 +110,20 @@ def llama_by(case, env, path, *options):
     gone(case, tree)
     times = [llama_restore(case, tool, taken["id"], label, before)
              for label in ("restore", "restore again")]
+    llama_restore(case, tool, taken["id"], "third restore", before, count=1)
     case.check("verify", tool.status("verify", taken["id"], seconds=120) == 0)
     tool.status("delete", taken["id"], "--all-versions")
     return {"checkpoint": taken["wall"], "restore": times[0]}
 
 
-def llama_restore(case, tool, snapshot, label, before):
+def llama_restore(case, tool, snapshot, label, before, count=24):
     start = time.monotonic()
     back = tool.call("restore", snapshot, "--detach", seconds=120)
-    tokens = llama_tokens(case)
+    tokens = llama_tokens(case, count)
     took = time.monotonic() - start
-    case.time(f"{label} to first tokens", took)
+    case.time(f"{label} to token {count}", took)
     case.note(f"{label}: phases", phases_text(back))
-    case.equal(f"{label}: same tokens", tokens, before[0])
+    case.equal(f"{label}: same tokens", tokens, before[0][:count])
     llama_same(case, before)
     case.check(f"{label}: ended by us", case.processes.end(back["pid"]))
     return took

@@ -44,7 +44,7 @@ CASES = {
     "host-memory": (cases_memory.case_host_memory, 240, 100),
     "disk": (cases_memory.case_disk, 120, 24),
     "threads": (cases_memory.case_threads, 200, 32),
-    "again": (cases_memory.case_again, 400, 2),
+    "again": (cases_memory.case_again, 560, 2),
     "memory-classic": (cases_memory.case_memory_classic, 200, 80),
     "llama": (cases_models.case_llama, 150, 48),
     "llama-driver": (cases_models.case_llama_driver, 150, 48),

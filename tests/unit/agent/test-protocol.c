@@ -406,6 +406,44 @@ static void test_wrong_label_values(void **state)
                    &rules, "pod-label");
 }
 
+#define GROUP_LABELS                                           \
+    "\"nvidia.com/snapshot-is-checkpoint-source\": \"true\", " \
+    "\"nvidia.com/snapshot-checkpoint-id\": \"llm\""
+#define GROUP_SIZE "\"nvidia.com/snapshot-group-size\": \"4\""
+
+static void test_groups(void **state)
+{
+    static const char *const invalid[] = {
+        GROUP_SIZE,
+        GROUP_SIZE ", \"nvidia.com/snapshot-group-rank\": \"4\"",
+        GROUP_SIZE ", \"nvidia.com/snapshot-group-rank\": \"-1\"",
+        GROUP_SIZE ", \"nvidia.com/snapshot-group-rank\": \"0\", "
+                   "\"nvidia.com/snapshot-group-replica\": \"../a\"",
+    };
+    struct parts parts = {
+        .labels = GROUP_LABELS
+        ", \"apps.kubernetes.io/pod-index\": \"3\", \"leaderworkerset.sigs.k8s.io/worker-index\": "
+        "\"0\", \"leaderworkerset.sigs.k8s.io/group-key\": \"5ab\"",
+        .annotations = GROUP_SIZE};
+    struct pod_request request;
+    struct pod *pod = expect_request(&parts, &request);
+
+    (void)state;
+    assert_string_equal(request.id, "llm-0");
+    assert_string_equal(request.group, "llm");
+    assert_string_equal(request.member, "0/4");
+    assert_string_equal(request.replica, "5ab");
+    pod_unref(pod);
+    parts.annotations = NULL;
+    pod = expect_request(&parts, &request);
+    assert_string_equal(request.id, "llm");
+    assert_null(request.group);
+    pod_unref(pod);
+    for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+        expect_refusal(&(struct parts){.labels = GROUP_LABELS, .annotations = invalid[i]}, &rules,
+                       "pod-group");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -424,6 +462,7 @@ int main(void)
         cmocka_unit_test(test_switched_off),
         cmocka_unit_test(test_ordinary_pods),
         cmocka_unit_test(test_id_alone),
+        cmocka_unit_test(test_groups),
         cmocka_unit_test(test_wrong_label_values),
     };
 

@@ -5,9 +5,9 @@ image_fixture = declare_dependency(link_with: image_fixture_lib,
 
 foreach name, more : {'bulk': [], 'compression': [], 'copy': [], 'copy-pending': 'copy-bench.c',
                       'direct-reader': [], 'extents': [], 'layout': [],
-                      'manifest': [], 'restore-view': [], 'seal': [], 'seal-ahead': [],
+                      'manifest': [], 'read-queue': [], 'restore-view': [], 'seal': [], 'seal-ahead': [],
                       'shard-window': [], 'verify': [], 'working-directory': []}
   test('image-' + name,
-    executable('test-image-' + name, 'test-' + name + '.c', more, dependencies: image_fixture),
+    executable('test-image-' + name, 'test-' + name + '.c', more, dependencies: [image_fixture, seccomp]),
     suite: name.startswith('copy') or name == 'bulk' ? ['unit', 'thread'] : 'unit', timeout: 120)
 endforeach
