@@ -18,8 +18,9 @@ from preloaded import Program
 from harness import alive, check, wait_until
 
 GPU_D = "GPU-dddddddd-0000-4000-8000-000000000004"
+MORE_GPUS = [f"GPU-eeeeeeee-0000-4000-8000-00000000000{number}" for number in range(5, 9)]
 GPUS = [f"gpu {uuid} 143771 {minor} Fake H200"
-        for minor, uuid in enumerate((GPU_A, GPU_B, GPU_C, GPU_D))]
+        for minor, uuid in enumerate((GPU_A, GPU_B, GPU_C, GPU_D, *MORE_GPUS))]
 NCCL = ("descriptor", "legacy", "file")
 
 
@@ -53,6 +54,11 @@ def two_ranks_on_one_gpu(place):
 @fake_only
 def four_ranks(place):
     saved_twice(ranks(place, *NCCL, count=4, gpus=4, options=("--ahead", 5)))
+
+
+@fake_only
+def eight_ranks(place):
+    saved_twice(ranks(place, *NCCL, count=8, gpus=8))
 
 
 @fake_only
@@ -96,7 +102,7 @@ def onto_other_gpus(place):
     """In another order, and only onto GPUs that access each other's memory."""
     source = ranks(place, *NCCL)
     source.save()
-    place.machine(*GPUS, f"apart {GPU_A} {GPU_C}")
+    place.machine(*GPUS[:4], f"apart {GPU_A} {GPU_C}")
     done = source.call("restore", source.name, "--detach", "--device-map",
                        f"{GPU_A}={GPU_C},{GPU_B}={GPU_A}")
     check(done.status == 3 and done.code == "cuda-gpu-peers", str(done))

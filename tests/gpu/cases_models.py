@@ -9,7 +9,7 @@ import urllib.error
 import urllib.request
 
 from classic import Classic
-from case import (Snapshotctl, gpu_pids, phases_text, process_exists, process_tree,
+from case import (Snapshotctl, gpu_pids, gpu_uuids, phases_text, process_exists, process_tree,
                      tcp_ask, tcp_is_listening, holds_within)
 
 LLAMA_PORT, VLLM_PORT = 10020, 18000
@@ -163,6 +163,7 @@ class Vllm:
 
     def __init__(self, case, env):
         self.case, self.env = case, env
+        self.options = list(env.options.vllm_option)
         self.model = env.scratch / "model"
         self.site = env.vllm_site(case)
         cache = env.scratch / "cache"
@@ -180,7 +181,7 @@ class Vllm:
                 "--max-model-len", 4096, "--gpu-memory-utilization", self.env.options.vllm_share,
                 "--host", "127.0.0.1", "--port", VLLM_PORT,
                 # A cached prefix is computed by other kernels: other roundings, other tokens.
-                "--no-enable-prefix-caching", *self.env.options.vllm_option]
+                "--no-enable-prefix-caching", *self.options]
 
     def answer(self, seconds=60):
         """Tokens and their log-probabilities, or None."""
@@ -218,6 +219,23 @@ def case_vllm(case, env):
         vllm_classic(case, env, vllm)
 
 
+def case_vllm_parallel(case, env):
+    """Tensor parallelism. For the second restore, each rank moves to the next GPU."""
+    gpus = gpu_uuids()
+    moved = ",".join(f"{old}={new}" for old, new in zip(gpus, gpus[1:] + gpus[:1]))
+    for count in (2, 4):
+        if count > len(gpus):
+            case.table.row("blocked", case.name, f"{count} GPUs", f"this machine has {len(gpus)}")
+            continue
+        case.note("ranks", count)
+        vllm = Vllm(case, env)
+        # Turns off what may create multicast objects, which can't be saved (docs/nccl.md).
+        vllm.options += ["--tensor-parallel-size", count, "--compilation-config",
+                         json.dumps({"pass_config": {"fuse_allreduce_rms": False}})]
+        vllm.environment.update(NCCL_NVLS_ENABLE="0", VLLM_ALLREDUCE_USE_SYMM_MEM="0")
+        vllm_with_snapshotctl(case, env, vllm, ["--device-map", moved])
+
+
 def connections_option(case, tool, name):
     """Established connections are refused by default, also those inside the workload: it is
     then told to keep them. preflight looks without touching anything."""
@@ -227,7 +245,7 @@ def connections_option(case, tool, name):
     return ["--tcp", "keep"]
 
 
-def vllm_with_snapshotctl(case, env, vllm):
+def vllm_with_snapshotctl(case, env, vllm, second_options=()):
     tool = Snapshotctl(case, env.snapshotctl, env.work / "vllm")
     start = time.monotonic()
     server = tool.run("vllm", *vllm.argv(), env=vllm.environment)
@@ -243,9 +261,9 @@ def vllm_with_snapshotctl(case, env, vllm):
     case.note("snapshot", f"{taken['bytes'] / 1e9:.2f} GB")
     gone(case, tree)
     times = []
-    for label in ("restore", "restore again"):
+    for label, options in (("restore", ()), ("restore again", second_options)):
         start = time.monotonic()
-        back = tool.call("restore", taken["id"], "--detach", *tcp, seconds=180)
+        back = tool.call("restore", taken["id"], "--detach", *tcp, *options, seconds=180)
         answer = vllm.answer()
         times.append(time.monotonic() - start)
         case.time(f"{label} to first answer", times[-1])

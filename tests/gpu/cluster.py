@@ -362,7 +362,7 @@ def main():
     # Known to be there before a node is, so that nodes see it.
     work = pathlib.Path(tempfile.mkdtemp(prefix="gpu-cluster.", dir="/var/tmp"))
     work.chmod(0o755)
-    run("mount", "-t", "tmpfs", "-o", f"size={options.memory_gib}g,mode=755", "tmpfs", work)
+    run("mount", "-t", "tmpfs", "-o", f"size={options.memory_gib}g,mode=755,huge=within_size", "tmpfs", work)
     story, beds = Story(options.out, options.seconds), []
     try:
         show(story, options, work, beds)
