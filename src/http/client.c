@@ -186,6 +186,7 @@ static struct http_exchange *client_find_finished(const struct http_client *clie
 {
     struct http_exchange *exchange = client->exchanges;
 
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed entry has left the list */
     while (exchange && !exchange->finished && !exchange->cancelled)
         exchange = exchange->next;
     return exchange;
@@ -212,6 +213,7 @@ static void client_start_queued(struct http_client *client)
 {
     struct http_exchange *exchange = client->exchanges;
 
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed entry has left the list */
     while (exchange && exchange->next)
         exchange = exchange->next;
     for (; exchange; exchange = exchange->previous) { /* in the order of the requests */
@@ -309,6 +311,7 @@ static void client_free(void *transport)
     struct http_client *client = transport;
 
     while (client->exchanges)
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed entry has left the list */
         exchange_free(client->exchanges);
     if (client->multi)
         (void)curl_multi_cleanup(client->multi);

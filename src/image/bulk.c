@@ -241,11 +241,12 @@ static int read_and_decode(const struct bulk *bulk, const struct extent *extent,
 {
     size_t length = extent_padded(extent);
     CLEANUP(free_ptr) void *packed = NULL;
-    void *blocks = buffer;
+    void *blocks;
     int r = 0;
 
     if (extent->form != EXTENT_PLAIN)
-        blocks = packed = aligned_alloc(EXTENT_ALIGNMENT, length);
+        packed = aligned_alloc(EXTENT_ALIGNMENT, length);
+    blocks = extent->form == EXTENT_PLAIN ? buffer : packed;
     if (!blocks)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for compressed data");
     if (direct < 0 || pread(direct, blocks, length, (off_t)extent->offset) != (ssize_t)length)

@@ -101,6 +101,7 @@ void kube_client_free(struct kube_client *client)
     if (!client)
         return;
     while (client->handles)
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed entry has left the list */
         kube_cancel(client->handles);
     client->transport.ops->free(client->transport.self);
     kube_config_free(client->config);

@@ -244,6 +244,7 @@ void planner_free(struct planner *planner)
 void planner_stop(struct planner *planner, void (*stopped)(void *context), void *context)
 {
     while (planner->plannings)
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed entry has left the list */
         planning_free(planner->plannings);
     kube_controller_resign(planner->controller, stopped, context);
 }

@@ -53,8 +53,8 @@ int restore_group_join(struct restore *restore, struct error *error)
     r = group_check_snapshots(options->store, record, error);
     if (r < 0)
         return r;
-    request.name = name =
-        text_format("restore.%s+%s", record->name, options->replica ? options->replica : "");
+    name = text_format("restore.%s+%s", record->name, options->replica ? options->replica : "");
+    request.name = name;
     request.member = record->member;
     if (options->timeout_seconds > 0 && options->timeout_seconds < request.timeout_seconds)
         request.timeout_seconds = options->timeout_seconds;

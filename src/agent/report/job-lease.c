@@ -154,6 +154,7 @@ void job_leases_free(struct job_leases *all)
     if (!all)
         return;
     while (all->list)
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed entry has left the list */
         job_lease_free(all->list);
     free(all->holder);
     free(all);

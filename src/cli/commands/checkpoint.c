@@ -58,7 +58,8 @@ int command_checkpoint(const struct invocation *invocation, struct error *error)
                 "--member must be RANK/SIZE, such as 0/2 and 1/2, with up to %d members",
                 GROUP_SIZE_MAXIMUM);
         request.group = request.id;
-        request.id = member_id = group_member_id(request.group, request.member.rank);
+        member_id = group_member_id(request.group, request.member.rank);
+        request.id = member_id;
         request.join_seconds = request.timeout_seconds;
     }
     r = capture_request_choose_container(invocation, &request, &choice, error);
