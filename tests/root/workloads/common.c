@@ -112,7 +112,9 @@ int pattern_verify(const char *what, const void *buffer, size_t size, uint64_t s
         uint64_t word = mix(seed, at);
         size_t left = size - at;
 
-        if (memcmp(from + at, &word, left < sizeof(word) ? left : sizeof(word)) != 0)
+        /* With a constant size, the compiler needs no call. */
+        if ((left < sizeof(word) ? memcmp(from + at, &word, left)
+                                 : memcmp(from + at, &word, sizeof(word))) != 0)
             return fail("%s: byte %zu of %zu: expected the pattern of seed %llu", what, at, size,
                         (unsigned long long)seed);
     }
