@@ -248,6 +248,11 @@ static int check_gpu_result(struct restore *restore, int result, struct error *e
 
     if (!restore->gpus.group.broker)
         return result;
+    /* The driver may hang, and the processes are killed anyway. */
+    if (result < 0 && (error_is(error, "criu-timeout") || error_is(error, "interrupted"))) {
+        cuda_group_abandon(&restore->gpus.group);
+        return result;
+    }
     /* CRIU ignores errors of its plugin during a restore, so the broker is asked even after a
      * success. */
     r = cuda_group_plugin_result(&restore->gpus.group, NULL, &cause);

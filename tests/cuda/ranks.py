@@ -177,6 +177,19 @@ def a_capture_that_fails(place):
 
 
 @fake_only
+def a_restore_gives_up_on_a_driver_that_hangs(place):
+    source = ranks(place, *NCCL)
+    source.save()
+    place.machine(*GPUS[:2], "hang restore")
+    done = source.call("restore", source.name, "--detach", "--timeout", 2)
+    check(done.code == "criu-timeout", str(done))
+    source.settled()
+    place.machine(*GPUS[:2])
+    source.restore()
+    source.verify()
+
+
+@fake_only
 def a_rank_that_ends(place):
     """The others wait for it on their GPUs for ever: no capture, and nothing hangs."""
     source = ranks(place, "descriptor", count=3)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cuda/worker/group.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -219,6 +220,15 @@ static bool broker_wait(struct broker_client *broker)
         status = 0;
     broker->leaf.pid = -1;
     return WIFSIGNALED(status);
+}
+
+void cuda_group_abandon(struct cuda_group *group)
+{
+    if (!group->broker)
+        return;
+    assert(group->broker->quiesced_count == 0);
+    leaf_done(&group->broker->leaf);
+    group->broker->dead = true;
 }
 
 void cuda_group_done(struct cuda_group *group)

@@ -57,6 +57,10 @@ void cuda_group_warm_up(struct cuda_group *group);
 /* Reads the state of each process (STASIS_CU_PROCESS_STATE_…, see cuda/state.h). */
 int cuda_group_states(struct cuda_group *group, int *states, struct error *error);
 
+/* Kills the broker of a restore that was given up, without waiting for the driver. Only
+ * cuda_group_done() may follow. */
+void cuda_group_abandon(struct cuda_group *group);
+
 /* One round of a rendezvous (cuda/worker/rendezvous.h) that includes processes of other groups.
  * Each process may make `calls[i]` more calls. One whose path has no gate counts as idle.
  * cuda_group_quiesce() or cuda_group_abort() has to follow. */
