@@ -63,6 +63,16 @@ int capture_start_criu(const struct capture *capture, int plugin, struct criu_se
     return criu_session_start(&launch, &location, ret_session, error);
 }
 
+/* Connections of a container to other machines are closed in a restored copy, wherever it runs. So
+ * they needn't be blocked meanwhile, unless they may lead to members of its group. */
+static bool needs_network_lock(const struct capture *capture)
+{
+    const struct capture_source *source = &capture->source;
+
+    return capture->request->tcp == TCP_KEEP && source->connections.tcp_outside &&
+           (!source->container || capture->request->group);
+}
+
 int capture_request_dump(const struct capture *capture, struct criu_session *session,
                          struct error *error)
 {
@@ -76,12 +86,7 @@ int capture_request_dump(const struct capture *capture, struct criu_session *ses
         .leave_running = request->leave_running,
         .shell_job = (source->namespace_pid ? root->inner_sid : root->sid) != pid,
         .tcp = request->tcp,
-        /* Connections of a container to other machines are closed in a restored copy, wherever it
-         * runs. So the network needn't be blocked meanwhile. */
-        .network_lock =
-            source->connections.tcp_outside && request->tcp == TCP_KEEP && !source->container
-                ? NETWORK_LOCK_NFT
-                : NETWORK_LOCK_NONE,
+        .network_lock = needs_network_lock(capture) ? NETWORK_LOCK_NFT : NETWORK_LOCK_NONE,
         .ghost_limit = capture_ghost_limit(request),
         .timeout_seconds = capture_timeout(request),
         .external = external,
