@@ -7,8 +7,8 @@
 #include "capture/steps.h"
 #include "cuda/worker/rendezvous.h"
 #include "group/connections.h"
-#include "group/snapshots.h"
 #include "image/layout.h"
+#include "store/group.h"
 
 /* A member that was killed may have left its snapshot behind, and the version is needed again. All
  * members have joined a new session, so none of them relies on it. */
@@ -60,10 +60,10 @@ static int exchange_with_group(const struct capture *capture, json_t *value, jso
 
 int capture_group_begin(struct capture *capture, struct error *error)
 {
-    bool container = capture->source.container != NULL;
-    json_auto_t *own =
-        json_pack("{ss sb}", "version", snapshot_writer_version(capture->snapshot.writer),
-                  "container", (int)container);
+    const struct capture_request *request = capture->request;
+    json_auto_t *own = json_pack(
+        "{ss s[bbi]}", "version", snapshot_writer_version(capture->snapshot.writer), "options",
+        capture->source.container != NULL, (int)request->leave_running, (int)request->tcp);
     struct capture_group *group = &capture->group;
     json_auto_t *all = NULL, *versions = json_array();
     int r;
@@ -76,10 +76,11 @@ int capture_group_begin(struct capture *capture, struct error *error)
     for (size_t rank = 0; rank < json_array_size(all); rank++) {
         const json_t *other = json_array_get(all, rank);
 
-        /* Their restores have different steps. */
-        if (json_is_true(json_object_get(other, "container")) != container)
+        if (!json_equal(json_object_get(other, "options"), json_object_get(own, "options")))
             return error_set(error, "group-mismatch", 0,
-                             "Only some members of the group are containers");
+                             "Member %zu differs in --leave-running or --tcp, or only one of the "
+                             "two is a container",
+                             rank);
         (void)json_array_append_new(versions, json_string(json_member_text(other, "version")));
     }
     group->record = json_pack("{ss si ss sO}", "name", capture->request->group, "rank",
@@ -200,10 +201,15 @@ int capture_group_commit(struct capture *capture, struct error *error)
     int r = group->session ? exchange_with_group(capture, NULL, NULL, error) : 0;
 
     group->voted = r != -ECANCELED;
+    if (r < 0 && group->voted) {
+        CLEANUP(free_ptr) char *cause = text_copy(error->message);
+
+        return error_set(error, "group-undecided", 0,
+                         "The snapshot is published, but the result of the group is unknown: %s",
+                         cause);
+    }
     if (r < 0)
-        return group->voted
-                   ? error_wrap(error, r, "The snapshot is kept, but its group may be incomplete")
-                   : r;
+        return r;
     group_leave(STEAL_PTR(group->session), NULL);
     return 0;
 }

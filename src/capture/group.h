@@ -10,7 +10,7 @@ struct capture;
 
 struct capture_group {
     struct group *session; /* NULL: not joined, or left */
-    json_t *record;        /* for the manifest (group/snapshots.h) */
+    json_t *record;        /* for the manifest (store/group.h) */
     bool voted;            /* other members may rely on this snapshot, and end their sources */
 };
 

@@ -229,6 +229,22 @@ static int read_member_value(const struct group *group, unsigned rank, json_t *v
     return 1;
 }
 
+/* A member may have given up while it waited for this one. It has not got the result of the
+ * exchange, so this one should not act on it either. But others may have done so. */
+static int check_withdrawals(const struct group *group, struct error *error)
+{
+    for (unsigned rank = 0; rank < group->member.size; rank++) {
+        json_auto_t *state = read_member_state(group, rank);
+        const json_t *left = json_object_get(state, "left");
+
+        if (json_object_get(left, "code")) {
+            (void)report_member_failure(group, rank, left, error);
+            return -EIO;
+        }
+    }
+    return 0;
+}
+
 static int await_values(const struct group *group, json_t *values, unsigned seconds,
                         struct error *error)
 {
@@ -247,7 +263,7 @@ static int await_values(const struct group *group, json_t *values, unsigned seco
                 late = (int)rank;
         }
         if (late < 0)
-            return 0;
+            return check_withdrawals(group, error);
         if (clock_seconds_since(begun) > seconds)
             return error_set(error, "group-timeout", 0,
                              "Member %d of the group made no progress within %u s", late, seconds);

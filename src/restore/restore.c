@@ -107,6 +107,9 @@ static int check_snapshot(struct workload_restore *restore, struct error *error)
         return error_set(error, "tcp-not-saved", EOPNOTSUPP,
                          "Can't keep the TCP connections of snapshot %s",
                          snapshot_id(common->snapshot));
+    if (request->own_network && json_array_size(common->group_record.connections) > 0)
+        return error_set(error, "group-mismatch", 0,
+                         "A member with a network of its own can't reach the others");
     restore->mode = choose_mode(request, &common->plan);
     r = criu_find(&common->criu, error);
     if (r < 0)
@@ -318,6 +321,8 @@ static int release_restored_workload(struct workload_restore *restore, pid_t roo
     if (r < 0)
         return r;
     r = workload_save(restore->directory, &restore->workload, error);
+    if (r == 0)
+        r = restore_group_wait(&restore->common, error);
     return r < 0 ? r : supervisor_release(&restore->supervisor, root, error);
 }
 
@@ -336,8 +341,6 @@ static int restore_workload(struct workload_restore *restore, struct error *erro
     if (r < 0 || restore->request->rehearsal)
         return r;
     r = fault_point("restore-resumed", error);
-    if (r == 0)
-        r = restore_group_wait(&restore->common, error);
     return r < 0 ? r : release_restored_workload(restore, root, error);
 }
 

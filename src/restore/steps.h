@@ -7,12 +7,12 @@
 #include "cuda/worker/group.h"
 #include "extra/kept-files.h"
 #include "group/session.h"
-#include "group/snapshots.h"
 #include "image/read-ahead.h"
 #include "image/snapshot.h"
 #include "image/verify.h"
 #include "restore/device-memory.h"
 #include "restore/restore.h"
+#include "store/group.h"
 #include "workload/phases.h"
 
 enum { RESTORE_PROCESSES_MAXIMUM = 65536 };

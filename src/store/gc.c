@@ -123,10 +123,12 @@ static void choose_versions(const struct snapshot_entry *versions, size_t count,
         return;
     for (size_t i = count; i > 0; i--) {
         const struct snapshot_entry *entry = &versions[i - 1];
+        bool recent = newer < options->keep && options->by_count;
 
-        if (entry->state != SNAPSHOT_COMPLETE)
+        if (entry->state != SNAPSHOT_COMPLETE && !entry->orphaned)
             continue;
-        if (newer++ < options->keep && options->by_count)
+        newer += !entry->orphaned;
+        if (recent)
             continue;
         if (options->by_age && !is_older(entry->created, options->older_than))
             continue;

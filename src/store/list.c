@@ -8,6 +8,7 @@
 #include "basic/text.h"
 #include "image/layout.h"
 #include "image/manifest.h"
+#include "store/group.h"
 #include "store/ops.h"
 #include "store/store.h"
 #include "store/version.h"
@@ -157,6 +158,7 @@ static int describe_entry(struct store *store, struct snapshot_entry *entry, str
     CLEANUP(close_version) struct store_version *version = NULL;
     CLEANUP(free_manifest) struct manifest *manifest = NULL;
     struct store_stat size = {0};
+    struct group_record group;
     int r = store->ops->open(store, entry->id, entry->version, &version, error);
 
     if (r < 0)
@@ -167,6 +169,11 @@ static int describe_entry(struct store *store, struct snapshot_entry *entry, str
         entry->container = json_incref(json_object_get(manifest->json, "container"));
         r = check_files(version, manifest, error);
         if (r == 0)
+            r = group_record_read(manifest->json, &group, error);
+        if (r == 0)
+            r = group_check_snapshots(store, &group, error);
+        entry->orphaned = r < 0 && error_is(error, "group-incomplete");
+        if (r == 0 || entry->orphaned)
             entry->created = text_copy(manifest->created);
     } else if (store->ops->stat(version, NULL, &size, NULL) == 0) {
         entry->bytes = size.bytes;

@@ -86,7 +86,8 @@ struct snapshot_entry {
     char *version;
     enum snapshot_state state;
     char *problem;     /* error message; NULL if complete */
-    char *created;     /* NULL unless complete */
+    char *created;     /* NULL unless complete or orphaned */
+    bool orphaned;     /* it counts as damaged, because another snapshot of its group is missing */
     uint64_t bytes;    /* from the manifest, or the size of all files if that can't be read */
     json_t *container; /* member of the manifest; NULL if damaged, or not of a container */
 };

@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two workloads whose GPUs wait for each other over TCP, as the members of a group."""
 import json
+import signal
 import sys
 
-from place import fake_only, main, program, test
+from place import fake_only, main, program, status_field, test
 from preloaded import Program
 
 from harness import alive, check, equal, wait_until
@@ -93,10 +94,40 @@ def a_member_is_killed(place):
     for fault in ("capture-check", "capture-locked", "capture-frozen", "capture-seal", "image-rename"):
         equal(pair.snapshots(), [])
         other, _ = pair.checkpoint(fault=f"{fault}:kill")
-        equal(other.code, "group-failed", str(other))
+        check(other.code in ("group-failed", "group-undecided"), str(other))
         pair.verify()
-    equal(pair.members[0].call("restore", "pair-0", "--detach").code,
-          "group-incomplete" if pair.snapshots() else "snapshot-missing")
+
+
+@fake_only
+def a_member_gives_up_in_the_last_step(place):
+    pair = Pair(place)
+    first, late = pair.start_checkpoint(0), pair.start_checkpoint(1, fault="capture-published:stop")
+    wait_until(lambda: status_field(late.pid, late.pid, "State")[0] == "T" and len(pair.snapshots()) == 2,
+               "both snapshots")
+    first.send_signal(signal.SIGINT)
+    equal(pair.members[0].end(first).code, "group-undecided")
+    late.send_signal(signal.SIGCONT)
+    equal(pair.members[1].end(late).code, "group-undecided")
+    pair.verify()
+
+
+@fake_only
+def gc_keeps_a_complete_group(place):
+    pair = Pair(place)
+    for _ in range(3):
+        pair.save("--leave-running")
+    for command in (["delete", "pair-0@1"], ["delete", "pair-1@3"], ["gc", "--keep", 1]):
+        pair.members[0].must(*command)
+    equal(pair.snapshots(), ["pair-0@2", "pair-0@3", "pair-1@2"])
+
+
+@fake_only
+def options_have_to_agree(place):
+    pair = Pair(place)
+    for options in (["--leave-running"], ["--tcp", "close"]):
+        results = pair.finish([pair.start_checkpoint(0), pair.start_checkpoint(1, *options)])
+        equal([done.code for done in results], ["group-mismatch"] * 2)
+    pair.verify()
 
 
 @fake_only
@@ -117,7 +148,8 @@ def restores_fail_together(place):
     pair = Pair(place)
     pair.save("--leave-running")
     pair.save()
-    equal([done.code for done in pair.restore(versions=("@1", "@2"))], ["group-mismatch"] * 2)
+    for done in pair.restore(versions=("@1", "@2")):
+        check(done.status and "group-mismatch" in done.errors, str(done))
     for fault in ("restore-check", "restore-restored", "restore-restored:kill", "restore-resumed"):
         other, _ = pair.restore(fault=fault)
         # The end of a member that runs already resets its connection, which CRIU may still work on.

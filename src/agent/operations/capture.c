@@ -14,7 +14,6 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "capture/capture.h"
-#include "group/snapshots.h"
 #include "image/layout.h"
 #include "image/snapshot.h"
 #include "protocol/vocabulary.h"
@@ -86,14 +85,13 @@ static bool has_snapshot(const struct operation *operation)
 {
     CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
     const struct order *order = operation->order;
-    CLEANUP(free_ptr) char *reference = order_reference(order->id, order->version);
 
     if (!order->version || store_list(operation->store, order->id, &list, NULL) < 0)
         return false;
     for (size_t i = 0; i < list.count; i++) {
         if (list.entries[i].state == SNAPSHOT_COMPLETE &&
             text_equal(list.entries[i].version, order->version))
-            return !order->group || !group_is_incomplete(operation->store, reference);
+            return true;
     }
     return false;
 }

@@ -118,7 +118,8 @@ static const struct option_definition restore_options[] = {
     {.name = "alone",
      .type = VALUE_FLAG,
      .help = "Restore a member of a group without the others",
-     .more = "It loses its connections to them.",
+     .more = "It loses its connections to them. Unless it is a container, add --tcp close, or it "
+             "may wait for them.",
      .example = "snapshotctl restore llama-1 --alone"},
     {.name = "no-verify",
      .type = VALUE_FLAG,

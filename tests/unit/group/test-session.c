@@ -77,7 +77,8 @@ static void run_schedule(const char *store, const struct schedule *schedule)
     }
     while (wait(NULL) > 0)
         ;
-    if (seen[WRONG] || seen[fails ? COMMITTED : CANCELLED] || (!schedule->killed && seen[IN_DOUBT]))
+    if (seen[WRONG] || seen[fails ? COMMITTED : CANCELLED] ||
+        (!fails && !schedule->killed && seen[IN_DOUBT]))
         fail_msg("seed %u: %u committed, %u cancelled, %u in doubt, %u wrong", schedule->seed,
                  seen[COMMITTED], seen[CANCELLED], seen[IN_DOUBT], seen[WRONG]);
 }

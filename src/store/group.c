@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "group/snapshots.h"
+#include "store/group.h"
 
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "image/layout.h"
+#include "image/manifest.h"
 #include "image/snapshot.h"
+#include "store/version.h"
 
 int group_record_read(const json_t *manifest, struct group_record *ret_record, struct error *error)
 {
@@ -18,8 +20,12 @@ int group_record_read(const json_t *manifest, struct group_record *ret_record, s
     bool valid = rank >= 0 && (size_t)rank < size && size <= GROUP_SIZE_MAXIMUM &&
                  snapshot_id_check(record.name, NULL) == 0;
 
-    for (size_t i = 0; valid && i < size; i++)
-        valid = json_is_string(json_array_get(record.versions, i));
+    for (size_t i = 0; valid && i < size; i++) {
+        const char *version = json_string_value(json_array_get(record.versions, i));
+        uint64_t number;
+
+        valid = version && snapshot_version_parse(version, &number) == 0;
+    }
     if (group && !valid)
         return error_set(error, "snapshot-manifest", EBADMSG, "The manifest has an invalid group");
     record.member = (struct group_member){.rank = (unsigned)rank, .size = (unsigned)size};
@@ -27,26 +33,34 @@ int group_record_read(const json_t *manifest, struct group_record *ret_record, s
     return 0;
 }
 
+static int read_member_manifest(struct store *store, const char *id, const char *number,
+                                struct manifest **ret_manifest, struct error *error)
+{
+    CLEANUP(close_version) struct store_version *version = NULL;
+    int r = store->ops->open(store, id, number, &version, error);
+
+    return r < 0 ? r : version_manifest(version, ret_manifest, error);
+}
+
 int group_check_snapshots(struct store *store, const struct group_record *record,
                           struct error *error)
 {
     for (unsigned rank = 0; rank < record->member.size; rank++) {
+        const char *version = json_string_value(json_array_get(record->versions, rank));
         CLEANUP(free_ptr) char *id = group_member_id(record->name, rank);
-        CLEANUP(free_ptr)
-        char *reference =
-            text_format("%s@%s", id, json_string_value(json_array_get(record->versions, rank)));
-        CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+        CLEANUP(free_manifest) struct manifest *manifest = NULL;
         CLEANUP(error_done) struct error own = ERROR_INIT;
-        int r = store_materialize(store, reference, -1, &snapshot, &own);
-        const json_t *other = r < 0 ? NULL : json_object_get(snapshot_manifest(snapshot), "group");
+        int r = read_member_manifest(store, id, version, &manifest, &own);
 
         if (r < 0 && !error_is(&own, "snapshot-missing")) {
             error_move(error, &own);
-            return r;
+            return error_wrap(error, r, "Snapshot %s@%s of the group", id, version);
         }
-        if (r < 0 || !text_equal(json_member_text(other, "session"), record->session))
-            return error_set(error, "group-incomplete", 0, "The snapshot %s of the group '%s' %s",
-                             reference, record->name,
+        if (r < 0 ||
+            !text_equal(json_member_text(json_object_get(manifest->json, "group"), "session"),
+                        record->session))
+            return error_set(error, "group-incomplete", 0,
+                             "The snapshot %s@%s of the group '%s' %s", id, version, record->name,
                              r < 0 ? "does not exist" : "is from another checkpoint");
     }
     return 0;
