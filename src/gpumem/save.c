@@ -20,7 +20,8 @@
 enum {
     PIECE = ZEROS_PIECE,
     GPU_STEP = 256 << 20, /* bytes of a GPU before the next one in the list */
-    PENDING = 4,          /* pieces that are copied at the same time by each thread */
+    /* Pieces that each thread copies at the same time. Four were a sixth slower on an H200. */
+    PENDING = 2,
     THREADS_MAXIMUM = 16,
     PROCESSORS_LEFT = 1, /* for CRIU, which has one thread */
     INTERRUPT_CHECK_MSEC = 200,

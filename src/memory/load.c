@@ -384,7 +384,7 @@ int memory_load(const struct memory_load *load, const struct progress *progress,
     r = find_destinations(&loading, error);
     if (r < 0)
         return r;
-    /* Huge pages are filled faster, and the CUDA driver reads and frees them faster. */
+    /* Many threads can't ask for huge pages themselves (copy/collapse.h). */
     if (load->may_enable_huge_pages && loading.total >= HUGE_PAGES_MINIMUM &&
         huge_pages_on_request()) {
         r = keep_gaps_unallocated(&loading, error);
