@@ -51,7 +51,7 @@ def worker_actions(place):
 def worker_inner_tid(place):
     """Whichever number the driver tells for a process in another pid namespace."""
     place.machine("inner-tid")
-    workload = place.workload(wrapper=("unshare", "--pid", "--fork"))
+    workload = place.workload(wrapper=("unshare", "--pid", "--fork", "--mount-proc"))
     owner = place.owner()
     (pid, tid), = owner.find(workload.pid)
     check(str(tid) in os.listdir(f"/proc/{pid}/task"), f"{tid} is a thread here")

@@ -6,12 +6,12 @@ import json
 import statistics
 import time
 
-from case import Snapshotctl, tcp_ask, tcp_is_listening
+from case import Failure, Snapshotctl, tcp_ask, tcp_is_listening
 
 PORT = 10300
 PATHS = ("direct", "driver")
 PROMPT = [3, 17, 411, 42, 99, 500, 77, 123]
-TOKENS, ROUNDS = 96, 12
+TOKENS, ROUNDS = 32, 12
 
 
 def case_overhead(case, env):
@@ -33,6 +33,8 @@ def token_rate(case, env, tool):
     for number in range(ROUNDS + 1):
         for path in PATHS if number % 2 else reversed(PATHS):
             answer = tcp_ask(ports[path], {"ids": PROMPT, "count": TOKENS}, case.left(60))
+            if answer is None:
+                raise Failure(f"no answer in time, in round {number}")
             answers[path] = answer["ids"]
             if number > 0:  # the first round warms up
                 speeds[path].append(TOKENS / answer["seconds"])

@@ -154,9 +154,10 @@ class Shown:
             # Its name came last. It was ready right after it told its sums.
             self.story.time("ready to saved", version.stat().st_ctime - words["summed"]["time"])
             manifest = json.loads((version / "manifest.json").read_text())
+            # A process that has only initialized CUDA, like the API server of vLLM, is always "staged".
             paths = {process["memory_path"] for process in manifest["cuda"]["processes"]}
             self.story.check("path of the device memory",
-                             paths == {"direct" if self.bed.direct else "staged"}, paths)
+                             ("direct" in paths) == self.bed.direct, paths)
         with self.story.step("the end of the job", 30):
             self.bed.wait_job("model")
             job = self.bed.cluster.get("job", "model", gpu_pods.NAMESPACE)

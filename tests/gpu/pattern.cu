@@ -156,9 +156,9 @@ static void state_make(struct state *state, const struct options *options)
     must(cudaMalloc(&state->mismatches, sizeof(*state->mismatches)), "allocate");
     must(cudaMalloc(&state->generation, sizeof(*state->generation)), "allocate");
     must(cudaMemset(state->generation, 0, sizeof(*state->generation)), "clear");
-    // Halves, quarters, ... and last a size that is no multiple of any page.
+    // Halves, quarters, ..., the rest, and last a size that is no multiple of any page.
     for (size_t i = 0; i < BLOCKS; i++) {
-        size_t bytes = i == BLOCKS - 1 ? 123456 : left / 2;
+        size_t bytes = i == BLOCKS - 1 ? 123456 : i == BLOCKS - 2 ? left : left / 2;
 
         left -= i == BLOCKS - 1 ? 0 : bytes;
         state->blocks[i].words = bytes / sizeof(uint64_t);
