@@ -82,6 +82,9 @@ static void test_logs(void **state)
                 "address-taken");
     expect_code("(00.03) Error (criu/cr-restore.c:1230): Can't fork for 17: File exists\n",
                 "pid-taken");
+    expect_code("(00.03) Error (soccr/soccr.c:334): recv failed (356852, want 711156): No such "
+                "file or directory\n",
+                "tcp-busy");
     expect_code("(00.03) Warn (criu/x.c:1): has bad size\n(00.04) Error (criu/x.c:2): Something "
                 "else\n",
                 "criu-failed");
