@@ -4,16 +4,31 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <poll.h>
+#include <signal.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
+#include <sys/syscall.h>
 
 #include "basic/cleanup.h"
+#include "basic/clock.h"
 #include "basic/file.h"
+#include "basic/interrupt.h"
+#include "basic/ipc.h"
 #include "basic/text.h"
 #include "image/bulk-writer.h"
 #include "image/manifest.h"
 
-enum { STEP = 8 << 20, IDLE_MSEC = 5 };
+#ifndef SYS_cachestat
+#define SYS_cachestat 451
+#endif
+
+enum {
+    STEP = 8 << 20,
+    QUEUED_MAXIMUM = 64 << 20, /* an interrupted checkpoint has to wait for these bytes */
+    PAUSE_MSEC = 5,
+    STARVED_MAXIMUM = 4,
+    INTERRUPT_CHECK_MSEC = 100,
+};
 
 struct growing_shard {
     int fd;
@@ -29,31 +44,66 @@ static bool open_growing_shard(int directory, size_t number, struct growing_shar
     return shard->fd >= 0;
 }
 
+/* Returns how many bytes are on their way to the disk, or -1. Waiting for them with
+ * sync_file_range(2) would consume an error of the disk, which fsync(2) has to report. */
+static int64_t count_queued_bytes(const struct growing_shard *shards, size_t count)
+{
+    int64_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        off_t start =
+            shards[i].submitted > QUEUED_MAXIMUM ? shards[i].submitted - QUEUED_MAXIMUM : 0;
+        const uint64_t range[] = {(uint64_t)start, QUEUED_MAXIMUM};
+        struct {
+            uint64_t cached, dirty, writeback, evicted, recently_evicted;
+        } pages;
+
+        if (syscall(SYS_cachestat, shards[i].fd, range, &pages, 0) < 0)
+            return -1;
+        bytes += (int64_t)pages.writeback * sysconf(_SC_PAGESIZE);
+    }
+    return bytes;
+}
+
+static bool submit_next_step(struct growing_shard *shard)
+{
+    struct statx status;
+
+    /* For fstat(2), NFS would write all data first. */
+    if (statx(shard->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &status) < 0 ||
+        (off_t)status.stx_size < shard->submitted + STEP)
+        return false;
+    (void)sync_file_range(shard->fd, shard->submitted, STEP, SYNC_FILE_RANGE_WRITE);
+    shard->submitted += STEP;
+    return true;
+}
+
+/* The socket becomes readable when all shards are complete. */
 static int run_writeback(int socket, void *context)
 {
     struct growing_shard shards[MANIFEST_SHARDS_MAXIMUM];
     size_t count = 0;
-    bool busy = false;
 
-    while (fd_wait(socket, POLLIN, busy ? 0 : IDLE_MSEC) == -ETIMEDOUT) {
+    for (unsigned starved = 0;;) {
+        bool complete = fd_wait(socket, POLLIN, 0) != -ETIMEDOUT;
+        int64_t queued;
+
         while (count < MANIFEST_SHARDS_MAXIMUM &&
                open_growing_shard(*(const int *)context, count, &shards[count]))
             count++;
-        busy = false;
+        queued = count_queued_bytes(shards, count);
+        /* A disk that is faster than this process is left to the threads that call fsync(2). */
+        starved = complete && queued == 0 ? starved + 1 : 0;
+        if (queued < 0 || starved == STARVED_MAXIMUM)
+            return 0;
         for (size_t i = 0; i < count; i++) {
-            struct statx status;
-
-            /* For fstat(2), NFS would write all data first. */
-            if (statx(shards[i].fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &status) <
-                    0 ||
-                (off_t)status.stx_size < shards[i].submitted + STEP)
-                continue;
-            (void)sync_file_range(shards[i].fd, shards[i].submitted, STEP, SYNC_FILE_RANGE_WRITE);
-            shards[i].submitted += STEP;
-            busy = true;
+            while (queued < QUEUED_MAXIMUM && submit_next_step(&shards[i]))
+                queued += STEP;
         }
+        if (complete && queued < QUEUED_MAXIMUM)
+            return 0;
+        clock_sleep_msec(PAUSE_MSEC);
     }
-    return 0;
 }
 
 struct leaf writeback_start(int directory)
@@ -64,4 +114,17 @@ struct leaf writeback_start(int directory)
     if (fstatfs(directory, &fs) == 0 && fs.f_type != TMPFS_MAGIC)
         (void)leaf_start(run_writeback, &directory, LEAF_DIES_WITH_PARENT, &leaf, NULL);
     return leaf;
+}
+
+int writeback_finish(struct leaf *leaf, struct error *error)
+{
+    bool runs = leaf->pid > 0 && ipc_send(leaf->socket, "", 1, NULL, 0) == 0;
+    int r = 0;
+
+    while (runs && r == 0 && fd_wait(leaf->socket, POLLIN, INTERRUPT_CHECK_MSEC) == -ETIMEDOUT) {
+        (void)kill(leaf->pid, SIGCONT); /* it may have been stopped by a signal */
+        r = interrupt_check(error);
+    }
+    leaf_done(leaf);
+    return r;
 }

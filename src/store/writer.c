@@ -137,9 +137,10 @@ int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
 {
     int r = writer->bulk ? bulk_writer_finish(writer->bulk, error) : 0;
 
+    if (r == 0)
+        r = writeback_finish(&writer->writeback, error);
     if (r < 0)
         return r;
-    leaf_done(&writer->writeback);
     writer->threads = threads;
     if (writer->ahead && !writer->seal.ahead)
         seal_ahead_finish(writer->ahead);
