@@ -240,7 +240,7 @@ static int save_tree(struct capture *capture, struct criu_session *session, stru
     r = capture_memory_start(capture, error);
     if (r < 0)
         return r;
-    r = capture_group_await_frozen(capture, error);
+    r = capture_group_barrier(capture, error);
     if (r < 0)
         return r;
     r = criu_session_reach(session, CRIU_STOP_POST_DUMP, NULL, error);
@@ -320,7 +320,7 @@ static int complete_snapshot(struct capture *capture, int resumed, struct error 
     int r = seal_snapshot(capture, error);
 
     if (r == 0)
-        r = capture_group_await_sealed(capture, error);
+        r = capture_group_barrier(capture, error);
     if (r == 0)
         r = publish_snapshot(capture, error);
     interrupt_set_limit(NULL, NULL);

@@ -156,7 +156,7 @@ int capture_group_idle_gpus(struct capture *capture, struct error *error)
     return r;
 }
 
-int capture_group_await_frozen(struct capture *capture, struct error *error)
+int capture_group_barrier(struct capture *capture, struct error *error)
 {
     return capture->group.session ? exchange_with_group(capture, NULL, NULL, error) : 0;
 }
@@ -188,17 +188,12 @@ int capture_group_await_saved(struct capture *capture, struct error *error)
     return 0;
 }
 
-int capture_group_await_sealed(struct capture *capture, struct error *error)
-{
-    return capture->group.session ? exchange_with_group(capture, NULL, NULL, error) : 0;
-}
-
 /* This is the vote of a two-phase commit. A member that has voted and does not learn the result
  * keeps both its snapshot and its source, which is safe in either case. */
 int capture_group_commit(struct capture *capture, struct error *error)
 {
     struct capture_group *group = &capture->group;
-    int r = group->session ? exchange_with_group(capture, NULL, NULL, error) : 0;
+    int r = capture_group_barrier(capture, error);
 
     group->voted = r != -ECANCELED;
     if (r < 0 && group->voted) {

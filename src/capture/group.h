@@ -24,14 +24,11 @@ int capture_group_begin(struct capture *capture, struct error *error);
 /* Brings the GPUs of all members to a point at which none waits for another. "gpu-memory-busy". */
 int capture_group_idle_gpus(struct capture *capture, struct error *error);
 
-/* Waits until all sources are frozen. */
-int capture_group_await_frozen(struct capture *capture, struct error *error);
+/* Waits until all members have reached the same step. */
+int capture_group_barrier(struct capture *capture, struct error *error);
 
 /* Waits until all sources are saved, and finds the connections between them. "group-connection". */
 int capture_group_await_saved(struct capture *capture, struct error *error);
-
-/* Waits until all snapshots are on the disk. */
-int capture_group_await_sealed(struct capture *capture, struct error *error);
 
 /* Waits until all snapshots are published, and leaves the group. No source may end before. */
 int capture_group_commit(struct capture *capture, struct error *error);
