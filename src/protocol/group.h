@@ -6,7 +6,7 @@ enum { GROUP_SIZE_MAXIMUM = 256 };
 
 struct group_member {
     unsigned rank; /* from 0 */
-    unsigned size; /* of the group; 0: there is none */
+    unsigned size; /* of the group; 0: no group */
 };
 
 /* Parses "RANK/SIZE". Returns 0 or -EINVAL. */
