@@ -279,6 +279,23 @@ int fd_duplicate(int fd, int least)
     return copy < 0 ? -errno : copy;
 }
 
+void fd_close_others(unsigned from, const int *kept, size_t count)
+{
+    for (;;) { /* closes the gap below the next descriptor to keep, then continues above it */
+        unsigned next = ~0U;
+
+        for (size_t i = 0; i < count; i++) {
+            if (kept[i] >= 0 && (unsigned)kept[i] >= from && (unsigned)kept[i] < next)
+                next = (unsigned)kept[i];
+        }
+        if (next > from)
+            (void)close_range(from, next == ~0U ? ~0U : next - 1, 0);
+        if (next == ~0U)
+            return;
+        from = next + 1;
+    }
+}
+
 int fd_set_inherited(int fd, bool inherited)
 {
     return fcntl(fd, F_SETFD, inherited ? 0 : FD_CLOEXEC) < 0 ? -errno : 0;

@@ -54,6 +54,9 @@ int directory_remove_all(int directory, const char *path);
 /* Duplicates a descriptor to the lowest free number that is at least `least`. */
 int fd_duplicate(int fd, int least);
 
+/* Closes all descriptors with a number of at least `from`, except those in `kept`. */
+void fd_close_others(unsigned from, const int *kept, size_t count);
+
 /* Sets whether programs executed by this process inherit the descriptor. */
 int fd_set_inherited(int fd, bool inherited);
 

@@ -94,21 +94,8 @@ static int prepare_stdio(const struct supervisor_plan *plan, struct supervisor_s
 static void close_other_fds(const struct supervisor_loop *loop)
 {
     int kept[] = {loop->socket, loop->directory, loop->lock, loop->master, loop->pipe, loop->log};
-    unsigned from = 3;
 
-    for (;;) { /* closes the gap below the next descriptor to keep, then continues above it */
-        unsigned next = ~0U;
-
-        for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
-            if (kept[i] >= 0 && (unsigned)kept[i] >= from && (unsigned)kept[i] < next)
-                next = (unsigned)kept[i];
-        }
-        if (next > from)
-            (void)close_range(from, next == ~0U ? ~0U : next - 1, 0);
-        if (next == ~0U)
-            return;
-        from = next + 1;
-    }
+    fd_close_others(STDERR_FILENO + 1, kept, sizeof kept / sizeof kept[0]);
 }
 
 static int begin_workload(const struct supervisor_plan *plan, struct supervisor_loop *loop,
