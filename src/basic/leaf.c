@@ -9,6 +9,8 @@
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
 
+enum { ABANDON_MSEC = 200 };
+
 struct leaf_task {
     int (*work)(int socket, void *context);
     void *context;
@@ -71,4 +73,12 @@ void leaf_done(struct leaf *leaf)
 {
     close_fd(&leaf->socket);
     child_kill(&leaf->pid);
+}
+
+void leaf_abandon(struct leaf *leaf)
+{
+    close_fd(&leaf->socket);
+    if (leaf->pid > 0 && kill(leaf->pid, SIGKILL) == 0)
+        (void)child_wait(leaf->pid, ABANDON_MSEC, NULL);
+    leaf->pid = -1;
 }

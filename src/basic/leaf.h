@@ -33,3 +33,8 @@ int leaf_finish(struct leaf *leaf);
 
 /* Closes the socket, and kills and reaps the child if it still runs. For CLEANUP. */
 void leaf_done(struct leaf *leaf);
+
+/* Like leaf_done(), for a child that may be waiting for a disk, which SIGKILL does not interrupt.
+ * If it does not end at once, it is not reaped. Such a child has to close the descriptors that it
+ * has inherited (fd_close_others()), or whoever waits for their end would wait for the disk. */
+void leaf_abandon(struct leaf *leaf);

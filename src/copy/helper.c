@@ -10,6 +10,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/error-packet.h"
+#include "basic/file.h"
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/leaf.h"
@@ -33,6 +34,7 @@ struct message {
 
 struct helper {
     struct leaf leaf;
+    bool waits_for_disk;
     bool ended;           /* the result has arrived, or the process has ended without one */
     size_t result_length; /* 0: no result */
     struct error_packet result;
@@ -42,6 +44,7 @@ struct helper_task {
     helper_work work;
     void *context;
     enum helper_progress progress;
+    int directory; /* of helper_run_on_disk(); else -1 */
 };
 
 static void send_progress(void *context, uint64_t done, uint64_t total)
@@ -62,8 +65,11 @@ static int child_main(int socket, void *context)
     struct progress progress = {.update = send_progress, .context = &socket};
     struct message message = {.kind = MESSAGE_RESULT};
     struct error error = ERROR_INIT;
-    int r = task->work(task->context, task->progress == HELPER_REPORTS ? &progress : NULL, &error);
+    int r;
 
+    if (task->directory >= 0)
+        fd_close_others(0, (const int[]){socket, task->directory}, 2);
+    r = task->work(task->context, task->progress == HELPER_REPORTS ? &progress : NULL, &error);
     error_pack(r, &error, &message.result);
     error_done(&error);
     r = ipc_send(socket, &message,
@@ -71,21 +77,30 @@ static int child_main(int socket, void *context)
     return r < 0 ? 1 : 0;
 }
 
-int helper_start(helper_work work, void *context, enum helper_progress progress,
-                 struct helper **ret_helper, struct error *error)
+static int start_helper_task(struct helper_task *task, struct helper **ret_helper,
+                             struct error *error)
 {
-    struct helper_task task = {.work = work, .context = context, .progress = progress};
     struct helper *helper = allocate(sizeof *helper);
     int r;
 
     helper->leaf = LEAF_INIT;
-    r = leaf_start(child_main, &task, LEAF_DIES_WITH_PARENT, &helper->leaf, error);
+    helper->waits_for_disk = task->directory >= 0;
+    r = leaf_start(child_main, task, LEAF_DIES_WITH_PARENT, &helper->leaf, error);
     if (r < 0) {
         free(helper);
         return r;
     }
     *ret_helper = helper;
     return 0;
+}
+
+int helper_start(helper_work work, void *context, enum helper_progress progress,
+                 struct helper **ret_helper, struct error *error)
+{
+    struct helper_task task = {
+        .work = work, .context = context, .progress = progress, .directory = -1};
+
+    return start_helper_task(&task, ret_helper, error);
 }
 
 /* Returns false if no message has arrived. */
@@ -122,7 +137,10 @@ int helper_finish(struct helper *helper, const struct progress *progress, struct
         int r = interrupt_check(error);
 
         if (r < 0) {
-            leaf_done(&helper->leaf);
+            if (helper->waits_for_disk)
+                leaf_abandon(&helper->leaf);
+            else
+                leaf_done(&helper->leaf);
             return r;
         }
         if (poll(&item, 1, INTERRUPT_CHECK_MSEC) == 0)
@@ -147,9 +165,18 @@ void helper_free(struct helper *helper)
 int helper_run(helper_work work, void *context, const struct progress *progress,
                struct error *error)
 {
+    return helper_run_on_disk(work, context, -1, progress, error);
+}
+
+int helper_run_on_disk(helper_work work, void *context, int directory,
+                       const struct progress *progress, struct error *error)
+{
+    struct helper_task task = {.work = work,
+                               .context = context,
+                               .progress = progress ? HELPER_REPORTS : HELPER_IS_SILENT,
+                               .directory = directory};
     struct helper *helper = NULL;
-    int r =
-        helper_start(work, context, progress ? HELPER_REPORTS : HELPER_IS_SILENT, &helper, error);
+    int r = start_helper_task(&task, &helper, error);
 
     if (r < 0)
         return r;

@@ -42,6 +42,12 @@ void helper_free(struct helper *helper);
 int helper_run(helper_work work, void *context, const struct progress *progress,
                struct error *error);
 
+/* The same for a function that waits for a disk, as fsync(2) does. After an interruption this
+ * returns even if the disk hangs (leaf_abandon()). The function has no descriptor but `directory`;
+ * with -1, this is helper_run(). */
+int helper_run_on_disk(helper_work work, void *context, int directory,
+                       const struct progress *progress, struct error *error);
+
 /* Allocates zeroed memory that is shared with processes started later. NULL: memory is
  * exhausted. */
 void *helper_memory(size_t size);

@@ -23,9 +23,7 @@
 #include "image/tree.h"
 
 enum {
-    /* A helper process is used for at least this much data or this many files. */
-    HELPER_BYTES = 32 * 1024 * 1024,
-    HELPER_FILES = 8,
+    HELPER_BYTES = 32 * 1024 * 1024, /* less data in memory is not worth a helper process */
     SYNC_THREADS = 8, /* independent of the processors, because fsync(2) only waits for the disk */
 };
 
@@ -137,6 +135,7 @@ struct sealing {
     size_t count;
     uint64_t bytes;
     unsigned threads;
+    bool in_helper;
     struct digest *digests; /* shared with the helper */
     atomic_size_t next_sync;
 };
@@ -233,7 +232,7 @@ static int seal_work(void *context, const struct progress *progress, struct erro
     struct sealing *sealing = context;
     struct copy_endpoint source = copy_source_files(&sealing->files);
     struct copy_endpoint_ops ops = *source.ops;
-    unsigned sync_threads = sealing->threads > 1 ? SYNC_THREADS : 1;
+    unsigned sync_threads = sealing->in_helper ? SYNC_THREADS : 1;
     int r;
 
     ops.begin = begin_sealed_range;
@@ -247,15 +246,15 @@ static int seal_work(void *context, const struct progress *progress, struct erro
     return parallel_run(sync_threads, sync_files, sealing, error);
 }
 
-/* Whether to start a helper process with threads. For many small files, threads help to wait for
- * the disk, but not if the files are in memory. */
+/* Whether to start a helper process with threads. Only a helper may wait for a disk, because
+ * this process has to obey signals and the time limit of a frozen source. */
 static bool is_worth_a_helper(const struct sealing *sealing)
 {
     struct statfs system;
 
     if (sealing->bytes >= HELPER_BYTES)
         return true;
-    return sealing->count >= HELPER_FILES &&
+    return sealing->count > 0 &&
            (fstatfs(sealing->files.directory, &system) < 0 || system.f_type != TMPFS_MAGIC);
 }
 
@@ -267,13 +266,12 @@ static int seal_missing(struct seal *seal, int directory, unsigned threads,
 
     if (r < 0)
         return error_set(error, "out-of-memory", r, "Too many files in a snapshot");
-    sealing.threads = copy_threads(threads);
-    if (!is_worth_a_helper(&sealing))
-        sealing.threads = 1;
-    if (sealing.threads == 1)
-        r = seal_work(&sealing, progress, error);
+    sealing.in_helper = threads != 1 && is_worth_a_helper(&sealing);
+    sealing.threads = sealing.in_helper ? copy_threads(threads) : 1;
+    if (sealing.in_helper)
+        r = helper_run_on_disk(seal_work, &sealing, directory, progress, error);
     else
-        r = helper_run(seal_work, &sealing, progress, error);
+        r = seal_work(&sealing, progress, error);
     for (size_t i = 0; r == 0 && i < sealing.count; i++) {
         seal->files[sealing.indexes[i]].digest = sealing.digests[i];
         seal->files[sealing.indexes[i]].sealed = true;

@@ -82,14 +82,16 @@ static bool submit_next_step(struct growing_shard *shard)
 static int run_writeback(int socket, void *context)
 {
     struct growing_shard shards[MANIFEST_SHARDS_MAXIMUM];
+    int directory = *(const int *)context;
     size_t count = 0;
 
+    fd_close_others(0, (const int[]){socket, directory}, 2);
     for (unsigned starved = 0;;) {
         bool complete = fd_wait(socket, POLLIN, 0) != -ETIMEDOUT;
         int64_t queued;
 
         while (count < MANIFEST_SHARDS_MAXIMUM &&
-               open_growing_shard(*(const int *)context, count, &shards[count]))
+               open_growing_shard(directory, count, &shards[count]))
             count++;
         queued = count_queued_bytes(shards, count);
         /* A disk that is faster than this process is left to the threads that call fsync(2). */
@@ -125,6 +127,6 @@ int writeback_finish(struct leaf *leaf, struct error *error)
         (void)kill(leaf->pid, SIGCONT); /* it may have been stopped by a signal */
         r = interrupt_check(error);
     }
-    leaf_done(leaf);
+    leaf_abandon(leaf);
     return r;
 }

@@ -9,8 +9,8 @@
 
 #include "basic/leaf.h"
 
-/* Follows the shards beneath the directory of a new snapshot until leaf_done(). Does nothing on a
- * tmpfs, or without cachestat(2) of Linux 6.5. Errors of the disk are left to fsync(2). */
+/* Follows the shards beneath the directory of a new snapshot until leaf_abandon(). Does nothing on
+ * a tmpfs, or without cachestat(2) of Linux 6.5. Errors of the disk are left to fsync(2). */
 struct leaf writeback_start(int directory);
 
 /* Waits until little is left for fsync(2), which can't be interrupted, and ends the process.

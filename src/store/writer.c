@@ -283,7 +283,7 @@ void snapshot_writer_free(struct snapshot_writer *writer)
 {
     if (!writer)
         return;
-    leaf_done(&writer->writeback);
+    leaf_abandon(&writer->writeback);
     seal_done(&writer->seal);
     seal_ahead_free(writer->ahead);
     bulk_writer_free(writer->bulk);

@@ -87,6 +87,16 @@ test(
   timeout: 600,
 )
 
+test(
+  'hung disk',
+  python,
+  args: [harness, files('hung-disk.py')],
+  depends: snapshotctl,
+  suite: 'root',
+  protocol: 'tap',
+  timeout: 600,
+)
+
 # Needs the program ip.
 test(
   'rehearsal',

@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A disk that stops working while a snapshot is flushed does not keep the source frozen."""
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+
+import pytest
+from scripts import Case
+
+from harness import Skip, contains, equal, read, tree, wait_until
+from harness.plugin import needs_root
+
+WORKLOAD = pathlib.Path(__file__).resolve().parent / "bulk-workload.py"
+SYS_FSYNC = 74 if os.uname().machine == "x86_64" else 82
+
+
+@contextlib.contextmanager
+def loop_disk(folder, size):
+    """A file system in a file of `folder`. Yields its mount point."""
+    image, point = folder / "image", folder / "disk"
+    point.mkdir()
+    subprocess.run(["mkfs.ext4", "-q", image, size], check=True, capture_output=True)
+    if subprocess.run(["mount", "-o", "loop", image, point], check=False).returncode:
+        raise Skip("loop devices are not available")
+    try:
+        yield point
+    finally:
+        subprocess.run(["umount", "--lazy", point], check=True)
+
+
+@contextlib.contextmanager
+def frozen(point):
+    subprocess.run(["fsfreeze", "--freeze", point], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["fsfreeze", "--unfreeze", point], check=True)
+
+
+def is_in_fsync(pid):
+    return read(f"/proc/{pid}/syscall").startswith(f"{SYS_FSYNC} ")
+
+
+@needs_root
+@pytest.mark.parametrize("code", ["interrupted", "frozen-too-long"])
+def test_source_continues_while_the_disk_hangs(code):
+    with (Case(WORKLOAD, "private") as case, loop_disk(pathlib.Path(case.directory), "512M") as lower,
+          loop_disk(lower, "256M") as store):
+        source = case.start()
+        command = subprocess.Popen(
+            [case.product.program, "--root", case.product.root, "--store", store, "checkpoint", "w",
+             "--timeout", "600" if code == "interrupted" else "20"],
+            env={**os.environ, "STASIS_FAULT": "capture-seal:stop"}, stderr=subprocess.PIPE, text=True)
+        wait_until(lambda: ") T " in read(f"/proc/{command.pid}/stat"), "the fault point")
+        with frozen(lower):  # the disk of the store is a file there
+            command.send_signal(signal.SIGCONT)
+            if code == "interrupted":
+                wait_until(lambda: any(map(is_in_fsync, tree(command.pid))), "a wait for the disk")
+                command.send_signal(signal.SIGINT)
+            source.expect(1)
+        contains(command.communicate(timeout=180)[1], f"code: {code}")
+        equal(list(store.glob("w/**/*")), [], "what is left of the snapshot")
