@@ -179,6 +179,7 @@ static int run_follower(int socket, void *context)
                               {.fd = inotify_init1(IN_CLOEXEC | IN_NONBLOCK), .events = POLLIN}};
     bool created = true;
 
+    fd_close_others(0, (const int[]){socket, follower.directory, waits[1].fd}, 3);
     if (inotify_add_watch(waits[1].fd, path, IN_CREATE | IN_MODIFY) < 0)
         return 1;
     while (!waits[0].revents) {
@@ -227,7 +228,7 @@ void seal_ahead_finish(struct seal_ahead *ahead)
     size_t count;
 
     /* The process can be killed at any time: the table has only complete blocks. */
-    leaf_done(&ahead->leaf);
+    leaf_abandon(&ahead->leaf);
     count = atomic_load(&ahead->table->count);
     for (size_t i = 0; i < count; i++) {
         const struct ahead_block *block = &ahead->table->blocks[i];
@@ -258,7 +259,7 @@ void seal_ahead_free(struct seal_ahead *ahead)
 {
     if (!ahead)
         return;
-    leaf_done(&ahead->leaf);
+    leaf_abandon(&ahead->leaf);
     helper_memory_free(ahead->table, sizeof *ahead->table);
     for (size_t i = 0; i < ahead->file_count; i++)
         free(ahead->files[i].blocks);

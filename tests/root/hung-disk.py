@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A disk that stops working while a snapshot is flushed does not keep the source frozen."""
 import contextlib
+import glob
 import os
 import pathlib
 import signal
@@ -13,7 +14,6 @@ from harness import Skip, contains, equal, read, tree, wait_until
 from harness.plugin import needs_root
 
 WORKLOAD = pathlib.Path(__file__).resolve().parent / "bulk-workload.py"
-SYS_FSYNC = 74 if os.uname().machine == "x86_64" else 82
 
 
 @contextlib.contextmanager
@@ -39,8 +39,10 @@ def frozen(point):
         subprocess.run(["fsfreeze", "--unfreeze", point], check=True)
 
 
-def is_in_fsync(pid):
-    return read(f"/proc/{pid}/syscall").startswith(f"{SYS_FSYNC} ")
+def is_flushing(pid):
+    """Only the process that flushes the snapshot has several threads at this step."""
+    threads = [read(path) for path in glob.glob(f"/proc/{pid}/task/*/stat")]
+    return len(threads) > 1 and any(") D " in thread for thread in threads)
 
 
 @needs_root
@@ -57,7 +59,7 @@ def test_source_continues_while_the_disk_hangs(code):
         with frozen(lower):  # the disk of the store is a file there
             command.send_signal(signal.SIGCONT)
             if code == "interrupted":
-                wait_until(lambda: any(map(is_in_fsync, tree(command.pid))), "a wait for the disk")
+                wait_until(lambda: any(map(is_flushing, tree(command.pid))), "a wait for the disk")
                 command.send_signal(signal.SIGINT)
             source.expect(1)
         contains(command.communicate(timeout=180)[1], f"code: {code}")
