@@ -11,6 +11,7 @@
 #include "cuda/gpu-memory.h"
 #include "cuda/huge-pages.h"
 #include "cuda/mapped.h"
+#include "cuda/prefault.h"
 #include "proc/thread-id.h"
 
 static int staged_inspect(const struct cuda_driver *driver, pid_t pid, pid_t *ret_thread,
@@ -86,7 +87,10 @@ static int make_driver_calls(void *context, unsigned thread, const atomic_bool *
         pid_t pid = group->processes[i].pid;
 
         if (calls->saved) {
+            struct prefault *prefault = prefault_start(pid);
+
             r = cuda_checkpoint(group->driver, pid, error);
+            prefault_free(prefault);
             calls->saved[i] = r == 0;
         } else {
             r = cuda_restore(group->driver, pid, calls->map, error);
