@@ -222,3 +222,26 @@ void buffer_done(struct buffer *buffer)
     free(buffer->data);
     *buffer = BUFFER_INIT(buffer->maximum);
 }
+
+char *text_encode_hex(const void *data, size_t length)
+{
+    char *text = allocate(2 * length + 1);
+
+    for (size_t i = 0; i < length; i++)
+        (void)snprintf(text + 2 * i, 3, "%02x", ((const unsigned char *)data)[i]);
+    return text;
+}
+
+int text_decode_hex(const char *text, void *buffer, size_t size)
+{
+    size_t count = 0;
+
+    for (; text && *text; text += 2) {
+        int high = text_hex_digit(text[0]), low = text_hex_digit(text[1]);
+
+        if (high < 0 || low < 0 || count == size)
+            return -EINVAL;
+        ((unsigned char *)buffer)[count++] = (unsigned char)(high * 16 + low);
+    }
+    return text ? (int)count : -EINVAL;
+}

@@ -31,6 +31,13 @@ int text_to_int(const char *text, int *ret_value);
 /* The value of a hexadecimal digit, 0 to 15, or -1 when the character is no such digit. */
 int text_hex_digit(char digit);
 
+/* Returns two hexadecimal digits for each byte. The caller frees them. */
+char *text_encode_hex(const void *data, size_t length);
+
+/* Writes the bytes of such a text to `buffer`, and returns their number. -EINVAL: `text` is NULL,
+ * invalid, or has more than `size` bytes. */
+int text_decode_hex(const char *text, void *buffer, size_t size);
+
 /* Returns the length in bytes of the UTF-8 character (RFC 3629) at `text`, or 0 when it is
  * malformed. `left` is the number of bytes that may be read; SIZE_MAX for a zero-terminated
  * string. */
