@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <linux/capability.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdint.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -21,9 +21,11 @@
 #include "extra/socket-groups.h"
 
 enum {
-    VALUE_MAXIMUM = 16,
-    NETLINK = 270, /* SOL_NETLINK */
-    PACKET = 263,  /* SOL_PACKET */
+    PLAIN_VALUE_MAXIMUM = 16,
+    VALUE_MAXIMUM = 256,
+    TCP_SEGMENT_MINIMUM = 88, /* TCP_MIN_MSS of the kernel */
+    NETLINK = 270,            /* SOL_NETLINK */
+    PACKET = 263,             /* SOL_PACKET */
     UDP = 17,
     TCP_STATE_CLOSED = 7,
     TCP_STATE_LISTENING = 10,
@@ -36,6 +38,7 @@ enum option_use {
     UNCONNECTED, /* the kernel changes it once there is a connection */
     PRIVILEGED,  /* needs CAP_NET_ADMIN */
     RAW,         /* needs CAP_NET_ADMIN or CAP_NET_RAW */
+    HEADER,      /* bytes for each packet, none by default; needs the rights of RAW */
     BEST_EFFORT, /* the kernel also changes it by itself, so a failure to set it doesn't matter */
     UNSUPPORTED  /* the kernel doesn't reveal the state behind it, so it can't be restored */
 };
@@ -73,6 +76,12 @@ static const struct socket_option {
     {"SO_RCVPRIORITY", SOL_SOCKET, 82, RAW},
     {"SO_PASSRIGHTS", SOL_SOCKET, 83, ANYWHERE},
 
+    /* CRIU saves the first three only for IPv4 sockets, but IPv6 sockets carry IPv4, too. */
+    {"IP_TOS", IPPROTO_IP, 1, ANYWHERE},
+    {"IP_TTL", IPPROTO_IP, 2, ANYWHERE},
+    {"IP_PKTINFO", IPPROTO_IP, 8, ANYWHERE},
+    {"SO_PRIORITY", SOL_SOCKET, 12, RAW}, /* after IP_TOS, which changes it */
+    {"IP_OPTIONS", IPPROTO_IP, 4, HEADER},
     {"IP_RECVOPTS", IPPROTO_IP, 6, ANYWHERE},
     {"IP_RETOPTS", IPPROTO_IP, 7, ANYWHERE},
     {"IP_MTU_DISCOVER", IPPROTO_IP, 10, ANYWHERE},
@@ -107,13 +116,18 @@ static const struct socket_option {
     {"IPV6_MTU_DISCOVER", IPPROTO_IPV6, 23, ANYWHERE},
     {"IPV6_RECVERR", IPPROTO_IPV6, 25, ANYWHERE},
     {"IPV6_MULTICAST_ALL", IPPROTO_IPV6, 29, NO_STREAM},
+    {"IPV6_ROUTER_ALERT_ISOLATE", IPPROTO_IPV6, 30, ANYWHERE},
     {"IPV6_RECVERR_RFC4884", IPPROTO_IPV6, 31, ANYWHERE},
     {"IPV6_FLOWINFO_SEND", IPPROTO_IPV6, 33, ANYWHERE},
     {"IPV6_RECVPKTINFO", IPPROTO_IPV6, 49, ANYWHERE},
     {"IPV6_RECVHOPLIMIT", IPPROTO_IPV6, 51, ANYWHERE},
     {"IPV6_RECVHOPOPTS", IPPROTO_IPV6, 53, ANYWHERE},
+    {"IPV6_HOPOPTS", IPPROTO_IPV6, 54, HEADER},
+    {"IPV6_RTHDRDSTOPTS", IPPROTO_IPV6, 55, HEADER},
     {"IPV6_RECVRTHDR", IPPROTO_IPV6, 56, ANYWHERE},
+    {"IPV6_RTHDR", IPPROTO_IPV6, 57, HEADER},
     {"IPV6_RECVDSTOPTS", IPPROTO_IPV6, 58, ANYWHERE},
+    {"IPV6_DSTOPTS", IPPROTO_IPV6, 59, HEADER},
     {"IPV6_RECVPATHMTU", IPPROTO_IPV6, 60, ANYWHERE},
     {"IPV6_DONTFRAG", IPPROTO_IPV6, 62, ANYWHERE},
     {"IPV6_RECVTCLASS", IPPROTO_IPV6, 66, ANYWHERE},
@@ -174,7 +188,8 @@ struct option_value {
 
 static struct option_value read_socket_option(int fd, const struct socket_option *option)
 {
-    struct option_value value = {.length = sizeof value.data};
+    struct option_value value = {.length =
+                                     option->use == HEADER ? VALUE_MAXIMUM : PLAIN_VALUE_MAXIMUM};
 
     if (getsockopt(fd, option->level, option->option, value.data, &value.length) < 0)
         value.length = 0;
@@ -289,12 +304,21 @@ static bool is_connected(int fd, const struct socket_kind *kind)
            state != TCP_STATE_CLOSED && state != TCP_STATE_LISTENING;
 }
 
+/* With IP options, the kernel reports a size that no program has set, or may set. */
+static bool is_computed_segment_size(const struct socket_option *option,
+                                     const struct option_value *value)
+{
+    int size;
+
+    memcpy(&size, value->data, sizeof size);
+    return option->level == IPPROTO_TCP && option->option == TCP_MAXSEG &&
+           size < TCP_SEGMENT_MINIMUM;
+}
+
 static void add_value(json_t *values, const char *name, const struct option_value *value)
 {
-    char text[2 * VALUE_MAXIMUM + 1] = "";
+    CLEANUP(free_ptr) char *text = text_encode_hex(value->data, value->length);
 
-    for (socklen_t i = 0; i < value->length; i++)
-        (void)snprintf(text + 2 * i, 3, "%02x", value->data[i]);
     (void)json_object_set_new(values, name, json_string(text));
 }
 
@@ -308,16 +332,18 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
     for (size_t i = 0; kind && i < OPTIONS; i++) {
         struct option_value value;
 
-        if (kind->default_values[i].length == 0 && options[i].use != UNSUPPORTED)
+        if (kind->default_values[i].length == 0 && options[i].use != UNSUPPORTED &&
+            options[i].use != HEADER)
             continue;
         if (!option_applies(&options[i], kind->family, kind->type, kind->protocol) ||
             (connected && options[i].use == UNCONNECTED) ||
             (kind->type == SOCK_STREAM && options[i].use == NO_STREAM))
             continue;
         value = read_socket_option(fd, &options[i]);
-        if (value.length == 0 || is_same_value(&value, &kind->default_values[i]))
+        if (value.length == 0 || is_same_value(&value, &kind->default_values[i]) ||
+            is_computed_segment_size(&options[i], &value))
             continue;
-        if (options[i].use == UNSUPPORTED) {
+        if (options[i].use == UNSUPPORTED || value.length == VALUE_MAXIMUM) {
             *ret_lost = options[i].name;
             json_decref(values);
             return NULL;
@@ -379,27 +405,20 @@ struct option_job {
 
 static bool parse_value(const char *text, struct option_value *ret)
 {
-    size_t length = text ? strlen(text) : 0;
+    int length = text_decode_hex(text, ret->data, sizeof ret->data);
 
-    if (length == 0 || length % 2 || length > 2 * sizeof ret->data)
+    if (length <= 0)
         return false;
-    ret->length = (socklen_t)(length / 2);
-    for (size_t i = 0; i < ret->length; i++) {
-        const char digits[] = {text[2 * i], text[2 * i + 1], 0};
-        char *end;
-
-        ret->data[i] = (uint8_t)strtoul(digits, &end, 16);
-        if (*end)
-            return false;
-    }
+    ret->length = (socklen_t)length;
     return true;
 }
 
 static bool may_set_option(const struct credentials *creator, enum option_use use)
 {
-    if (!creator || (use != PRIVILEGED && use != RAW) || credentials_have(creator, CAP_NET_ADMIN))
+    if (!creator || (use != PRIVILEGED && use != RAW && use != HEADER) ||
+        credentials_have(creator, CAP_NET_ADMIN))
         return true;
-    return use == RAW && credentials_have(creator, CAP_NET_RAW);
+    return use != PRIVILEGED && credentials_have(creator, CAP_NET_RAW);
 }
 
 static int set_option(const struct option_job *job, int fd, const struct socket_option *option,
