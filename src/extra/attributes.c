@@ -125,6 +125,31 @@ static void read_ioprio(pid_t tid, json_t *entry)
         (void)json_object_set_new(entry, "ioprio", json_integer(priority));
 }
 
+/* struct sched_attr of sched_setattr(2), which older C libraries lack. */
+struct scheduling {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t slice, deadline, period;
+};
+
+/* Returns false unless the thread has a policy with time slices that a program can choose. */
+static bool read_fair_scheduling(pid_t tid, struct scheduling *ret)
+{
+    return syscall(SYS_sched_getattr, tid, ret, sizeof *ret, 0) == 0 &&
+           (ret->policy == SCHED_OTHER || ret->policy == SCHED_BATCH);
+}
+
+static void read_time_slice(pid_t tid, json_t *entry)
+{
+    struct scheduling its = {0}, ours = {0};
+
+    if (read_fair_scheduling(tid, &its) && read_fair_scheduling(0, &ours) &&
+        its.slice != ours.slice)
+        (void)json_object_set_new(entry, "slice", json_integer((json_int_t)its.slice));
+}
+
 static char *read_process_file(pid_t pid, const char *name)
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/%s", (int)pid, name);
@@ -164,6 +189,7 @@ static void read_thread_attributes(pid_t pid, pid_t tid, const struct usual_cpus
     read_affinity(tid, usual, entry);
     read_slack(tid, entry);
     read_ioprio(tid, entry);
+    read_time_slice(tid, entry);
     if (json_object_size(entry) > 0) {
         (void)json_object_set_new(entry, "tid", json_integer(inner_tid(pid, tid)));
         (void)json_array_append(list, entry);
@@ -240,6 +266,16 @@ static int write_number(pid_t tid, const char *name, const json_t *value)
     return fd < 0 ? -errno : file_write_all(fd, text, strlen(text));
 }
 
+static int apply_time_slice(pid_t tid, const json_t *value)
+{
+    struct scheduling scheduling = {0};
+
+    if (!value || !read_fair_scheduling(tid, &scheduling))
+        return 0;
+    scheduling.slice = (uint64_t)json_integer_value(value);
+    return syscall(SYS_sched_setattr, tid, &scheduling, 0) < 0 ? -errno : 0;
+}
+
 static int apply_thread_attributes(const json_t *entry)
 {
     pid_t tid = (pid_t)json_integer_value(json_object_get(entry, "tid"));
@@ -255,6 +291,8 @@ static int apply_thread_attributes(const json_t *entry)
         r = write_number(tid, "coredump_filter", json_object_get(entry, "core"));
     if (r == 0)
         r = write_number(tid, "autogroup", json_object_get(entry, "session_nice"));
+    if (r == 0)
+        r = apply_time_slice(tid, json_object_get(entry, "slice"));
     if (r == 0 && priority &&
         syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, tid, (int)json_integer_value(priority)) < 0)
         r = -errno;

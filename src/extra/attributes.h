@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Attributes of threads and processes that CRIU does not save and a program can notice. For a
- * thread: the processors it may run on (sched_setaffinity(2)), its timer slack (PR_SET_TIMERSLACK)
- * and its I/O priority (ioprio_set(2)). For a process: which memory goes into core dumps (core(5))
- * and the nice value of its session (sched(7)). Only values that differ from those of a new process
- * are recorded.
+ * thread: the processors it may run on (sched_setaffinity(2)), its timer slack (PR_SET_TIMERSLACK),
+ * its time slice (sched_setattr(2)) and its I/O priority (ioprio_set(2)). For a process: which
+ * memory goes into core dumps (core(5)) and the nice value of its session (sched(7)). Only values
+ * that differ from those of a new process are recorded.
  */
 #pragma once
 
@@ -17,8 +17,8 @@
 #include "proc/mounts.h"
 
 /* Reads the attributes of all threads of one process. Appends [{"tid", "chosen_cpus", "slack",
- * "ioprio", "core", "session_nice"}] to `list`, with thread ids of the process's own pid namespace.
- * `mounts` are those of this process, with the control groups. */
+ * "slice", "ioprio", "core", "session_nice"}] to `list`, with thread ids of the process's own pid
+ * namespace. `mounts` are those of this process, with the control groups. */
 void attributes_read(const struct mount_table *mounts, pid_t pid, json_t *list);
 
 /* The personality(2) flags that a restore sets again. Other flags change how memory is mapped, and
