@@ -15,9 +15,12 @@
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "copy/file.h"
+#include "extra/xattrs.h"
 
 /* The limit of a manifest is slightly higher. */
 enum { ENTRIES_MAXIMUM = 100000, DEPTH_MAXIMUM = 200, INDEX_MAXIMUM = 256 << 20 };
+
+enum { XATTRS_MAXIMUM = 16 << 20 }; /* bytes for all files; they have to fit into the index */
 
 #define INDEX "index.json"
 
@@ -72,6 +75,7 @@ struct save {
     json_t *seen; /* "dev:inode" of files with several links -> encoded path */
     uint64_t bytes;
     uint64_t files;
+    int xattr_bytes;
 };
 
 static int shared_memory_save_error(struct error *error, int number, const char *path)
@@ -146,6 +150,7 @@ static int save_contents_of_kind(struct save *save, int directory, const char *n
                                  unsigned depth, struct error *error)
 {
     CLEANUP(close_fd) int fd = -1;
+    int r;
 
     if (S_ISLNK(st->st_mode)) {
         char target[4096];
@@ -163,6 +168,10 @@ static int save_contents_of_kind(struct save *save, int directory, const char *n
     fd = openat(directory, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0)
         return shared_memory_save_error(error, errno, path);
+    r = xattrs_read(fd, XATTRS_MAXIMUM - save->xattr_bytes, entry);
+    if (r < 0)
+        return shared_memory_save_error(error, r, path);
+    save->xattr_bytes += r;
     if (S_ISDIR(st->st_mode))
         return save_directory(save, steal_fd(&fd), path, depth + 1, error);
     return save_contents(save, fd, (uint64_t)st->st_size, path, entry, error);
@@ -335,18 +344,21 @@ static int set_link_attributes(int to, const char *path, uid_t uid, gid_t gid,
                : 0;
 }
 
-static int set_file_attributes(int to, const char *path, uid_t uid, gid_t gid, mode_t mode,
+static int set_file_attributes(int to, const char *path, uid_t uid, gid_t gid, const json_t *entry,
                                const struct timespec times[2])
 {
     /* The index is untrusted: what it calls a file may be a hard link to a symbolic link. So the
      * file is opened, which fails for a symbolic link, and all attributes are set through the
      * descriptor. */
     CLEANUP(close_fd) int fd = file_open_beneath(to, path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
+    mode_t mode = (mode_t)get_number(entry, "mode") & 07777;
 
     if (fd < 0)
         return fd;
     /* The owner comes first, because its change clears the setuid and setgid bits. */
-    return fchown(fd, uid, gid) < 0 || fchmod(fd, mode) < 0 || futimens(fd, times) < 0 ? -errno : 0;
+    if (fchown(fd, uid, gid) < 0 || fchmod(fd, mode) < 0 || futimens(fd, times) < 0)
+        return -errno;
+    return xattrs_apply(fd, entry);
 }
 
 static int set_attributes(int to, const char *path, const json_t *entry, struct error *error)
@@ -356,10 +368,9 @@ static int set_attributes(int to, const char *path, const json_t *entry, struct 
                                        .tv_nsec = (long)get_number(entry, "mtime_nsec")}};
     uid_t uid = (uid_t)get_number(entry, "uid");
     gid_t gid = (gid_t)get_number(entry, "gid");
-    mode_t mode = (mode_t)get_number(entry, "mode") & 07777;
     int r = text_equal(json_member_text(entry, "kind"), "symlink")
                 ? set_link_attributes(to, path, uid, gid, times)
-                : set_file_attributes(to, path, uid, gid, mode, times);
+                : set_file_attributes(to, path, uid, gid, entry, times);
 
     return r < 0 ? shared_memory_load_error(error, r, path) : 0;
 }
