@@ -51,22 +51,32 @@ static bool is_stream(int socket)
     return getsockopt(socket, SOL_SOCKET, SO_TYPE, &type, &length) == 0 && type == SOCK_STREAM;
 }
 
-/* Reports data that CRIU does not save: events of watched files, and messages in sockets other than
- * TCP, unix and netlink sockets. */
-static void report_unread(const struct descriptor_walk *walk, const struct open_descriptor *open,
-                          int copy)
+/* Names what waits in a file and CRIU does not save, or returns NULL. Nothing is consumed. */
+static const char *find_unsaved_input(const struct open_descriptor *open, int copy)
 {
-    CLEANUP(free_ptr) char *text = NULL;
+    struct pollfd question = {.fd = copy, .events = POLLPRI};
     int waiting = 0;
 
-    /* FIONREAD only returns the amount, so nothing is consumed. */
+    if (is_socket(open) && poll(&question, 1, 0) > 0 && question.revents & (POLLERR | POLLPRI))
+        return question.revents & POLLERR ? "errors" : "out-of-band data";
+    /* CRIU saves the messages in TCP, unix and netlink sockets. */
     if (open->kind == FILE_KIND_UNIX_SOCKET || open->kind == FILE_KIND_NETLINK_SOCKET ||
         (open->kind == FILE_KIND_INET_SOCKET && is_stream(copy)) ||
         ioctl(copy, FIONREAD, &waiting) < 0 || waiting == 0)
+        return NULL;
+    return is_watch(open) ? "events of files" : "datagrams";
+}
+
+static void report_unread(const struct descriptor_walk *walk, const struct open_descriptor *open,
+                          int copy)
+{
+    const char *input = find_unsaved_input(open, copy);
+    CLEANUP(free_ptr) char *text = NULL;
+
+    if (!input)
         return;
     text = text_format("process %d: descriptor %u has unread %s, which a copy will not have [%s]",
-                       (int)walk->owner->pid, open->descriptor,
-                       is_watch(open) ? "events of files" : "datagrams", "unread-lost");
+                       (int)walk->owner->pid, open->descriptor, input, "unread-lost");
     reporter_note(walk->capture->request->reporter, text);
 }
 
