@@ -188,3 +188,40 @@ uint64_t cgroup_memory_left(void)
     }
     return least;
 }
+
+static char *find_limit_in(const char *directory)
+{
+    static const char *const names[] = {"memory.max", "memory.high", "cpu.max",
+                                        "memory.limit_in_bytes", "cpu.cfs_quota_us"};
+    const uint64_t unlimited = UINT64_C(1) << 62; /* version 1 shows a larger number for "max" */
+
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (read_cgroup_number(directory, names[i], unlimited) < unlimited)
+            return text_format("%s/%s", directory, names[i]);
+    }
+    return NULL;
+}
+
+char *cgroup_find_limit(pid_t pid)
+{
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid);
+    CLEANUP(free_ptr) char *its = NULL, *ours = NULL;
+    char *cursor, *our_cursor, *line, *found = NULL;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &its, NULL) < 0 ||
+        file_read(AT_FDCWD, "/proc/self/cgroup", CGROUP_TEXT_MAXIMUM, &ours, NULL) < 0 ||
+        text_equal(its, ours) || mount_table_read(getpid(), &mounts, NULL) < 0)
+        return NULL;
+    cursor = its;
+    our_cursor = ours;
+    /* Both files list the hierarchies in the same order. */
+    while (!found && (line = parse_line(&cursor))) {
+        CLEANUP(free_ptr) char *directory = NULL;
+
+        if (!text_equal(line, parse_line(&our_cursor)))
+            directory = cgroup_find_directory(&mounts, line);
+        found = directory ? find_limit_in(directory) : NULL;
+    }
+    return found;
+}

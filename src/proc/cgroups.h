@@ -18,3 +18,7 @@ char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
 /* Returns how many bytes of memory this process and its children can get until a limit of their
  * control groups, or of a parent group, is reached. UINT64_MAX: there is no limit. */
 uint64_t cgroup_memory_left(void);
+
+/* Returns the path of a file that limits the memory or the processor time of a process, in a
+ * control group that this process is not in. The caller frees it. NULL: there is none. */
+char *cgroup_find_limit(pid_t pid);

@@ -92,20 +92,47 @@ static void check_eventfd(struct inspection *inspection, const struct inspected 
     }
 }
 
-/* ---- queued messages ---- */
+/* ---- state that only a copy of the descriptor shows; nothing is read from it ---- */
+
+static int copy_inspected_descriptor(pid_t pid, int fd)
+{
+    CLEANUP(close_fd) int process = (int)syscall(SYS_pidfd_open, pid, 0);
+
+    return process < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, process, fd, 0);
+}
+
+/* No file lists the watches of F_NOTIFY, but it makes the process the owner of the directory. */
+static void check_directory_watch(struct inspection *inspection, const struct inspected *inspected,
+                                  int fd)
+{
+    CLEANUP(close_fd) int copy = copy_inspected_descriptor(inspected->process->pid, fd);
+    struct f_owner_ex owner = {0};
+
+    if (copy >= 0 && fcntl(copy, F_GETOWN_EX, &owner) == 0 && owner.pid != 0)
+        finding_add(inspection, "dnotify-lost", PREFLIGHT_WARN, inspected->process, NULL,
+                    "descriptor %d watches a directory with F_NOTIFY, which a copy will not do",
+                    fd);
+}
+
+/* CRIU connects unix sockets again before the processes have their users. That matters to a server
+ * whose client is another user. */
+static bool has_peer_of_other_user(const struct process *process, int fd)
+{
+    CLEANUP(close_fd) int copy = copy_inspected_descriptor(process->pid, fd);
+    struct ucred peer = {0};
+    socklen_t length = sizeof peer;
+
+    return copy >= 0 && getsockopt(copy, SOL_SOCKET, SO_PEERCRED, &peer, &length) == 0 &&
+           peer.pid != 0 && peer.uid != 0 && peer.uid != process->uid;
+}
 
 /* Returns whether messages with the ids of their sender wait in a unix socket. */
 static bool has_credentials_waiting(pid_t pid, int fd)
 {
-    CLEANUP(close_fd) int process = (int)syscall(SYS_pidfd_open, pid, 0);
-    CLEANUP(close_fd) int copy = -1;
+    CLEANUP(close_fd) int copy = copy_inspected_descriptor(pid, fd);
     int on = 0, waiting = 0;
     socklen_t length = sizeof on;
 
-    if (process < 0)
-        return false;
-    /* The questions need a copy of the socket, but read nothing from it. */
-    copy = (int)syscall(SYS_pidfd_getfd, process, fd, 0);
     return copy >= 0 && getsockopt(copy, SOL_SOCKET, SO_PASSCRED, &on, &length) == 0 && on &&
            ioctl(copy, SIOCINQ, &waiting) == 0 && waiting > 0;
 }
@@ -141,6 +168,10 @@ static void check_unix(struct inspection *inspection, const struct inspected *in
                     "descriptor %d is a unix socket in which messages wait together with the ids "
                     "of their sender",
                     descriptor->fd);
+    else if (has_peer_of_other_user(inspected->process, descriptor->fd))
+        finding_add(inspection, "unix-peer-user", PREFLIGHT_WARN, inspected->process, NULL,
+                    "descriptor %d is connected to another user, whom a copy may see as root",
+                    descriptor->fd);
 }
 
 static void check_descriptor(struct inspection *inspection, const struct inspected *inspected,
@@ -151,6 +182,9 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
         if (descriptor->flags & O_DIRECT)
             finding_add(inspection, "pipe-packets", PREFLIGHT_REFUSE, inspected->process, NULL,
                         "descriptor %d is a pipe in packet mode", descriptor->fd);
+        break;
+    case DESCRIPTOR_DIRECTORY:
+        check_directory_watch(inspection, inspected, descriptor->fd);
         break;
     case DESCRIPTOR_EVENTFD:
         check_eventfd(inspection, inspected, descriptor->fd);

@@ -94,6 +94,7 @@ void check_sockets(struct inspection *inspection);
 void check_unix_sockets(struct inspection *inspection);
 void check_socket_files(struct inspection *inspection);
 void check_lost_state(struct inspection *inspection);
+void check_resources(struct inspection *inspection);
 void check_outside(struct inspection *inspection);
 void check_gpus(struct inspection *inspection);
 void check_space(struct inspection *inspection);
