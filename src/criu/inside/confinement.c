@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "criu/inside/companion.h"
+#include "criu/inside/protection.h"
 #include "criu/inside/records.h"
 #include "criu/inside/threads.h"
 
@@ -28,6 +29,7 @@ enum {
     GET_MEMORY_DENIED = 66, /* PR_GET_MDWE */
     SET_MEMORY_DENIED = 65,
     READ_KEYRING = 11, /* KEYCTL_READ */
+    THREAD_KEYRING = -1,
     PROCESS_KEYRING = -2,
     GET_MERGING = 68, /* PR_GET_MEMORY_MERGE */
     SET_MERGING = 67,
@@ -49,6 +51,7 @@ enum {
 /* Results of read_thread_limits(): one for each enum confinement, then these. */
 enum {
     KEYS = CONFINEMENTS,
+    THREAD_KEYS,
     CLOCK_VALUE,
     POLICY,
     NODES,
@@ -89,6 +92,8 @@ static long read_thread_limits(struct tracee *tracee, int64_t answers[ANSWERS])
         {CONFINEMENT_BROKEN_MEMORY, SYS_prctl, PR_MCE_KILL_GET, 0},
         {CONFINEMENT_FEATURES, SYS_arch_prctl, GET_FEATURES, 0},
         {CONFINEMENT_MERGING, SYS_prctl, GET_MERGING, 0},
+        {CONFINEMENT_HUGE_PAGES, SYS_prctl, PR_GET_THP_DISABLE, 0},
+        {THREAD_KEYS, SYS_keyctl, READ_KEYRING, THREAD_KEYRING},
         {KEYS, SYS_keyctl, READ_KEYRING, PROCESS_KEYRING},
     };
     uint64_t locked = thread_locked_memory(confinement.proc, tracee->thread);
@@ -111,6 +116,8 @@ static long read_thread_limits(struct tracee *tracee, int64_t answers[ANSWERS])
     answers[CONFINEMENT_MEMORY_POLICY] = tracee_call(tracee, SYS_get_mempolicy, (long)(room + 8),
                                                      (long)(room + 16), CONFINEMENT_NODES, 0);
     r = tracee_read(tracee, room, &answers[CLOCK_VALUE], (ANSWERS - CLOCK_VALUE) * sizeof *answers);
+    if (r == 0)
+        r = protection_save_keys(tracee, room);
     tracee_unmap(tracee, room, PAGE);
     return r;
 }
@@ -186,6 +193,8 @@ static void fill_record(const int64_t *answers, struct confinement_record *recor
         set_record_value(record, CONFINEMENT_MEMORY_POLICY, (int)answers[POLICY]);
         memcpy(record->nodes, &answers[NODES], sizeof record->nodes);
     }
+    if (answers[CONFINEMENT_HUGE_PAGES] > 1) /* CRIU saves only the lowest bit */
+        set_record_value(record, CONFINEMENT_HUGE_PAGES, answers[CONFINEMENT_HUGE_PAGES] & ~1);
     if (answers[CONFINEMENT_LOCKING] > 0)
         set_record_value(record, CONFINEMENT_LOCKING,
                          MCL_FUTURE | (answers[PRESENT] ? 0 : MCL_ONFAULT));
@@ -226,25 +235,15 @@ static int inspect_thread(pid_t thread, uint32_t process, const char *rights,
     returned = tracee_return(&tracee);
     if (r < 0 || returned < 0)
         return report_confinement_error(r < 0 ? r : returned, thread, "can't be read");
-    if (answers[KEYS] > 0) /* the size of the list of keys */
-        return report_confinement_error(-EOPNOTSUPP, thread, "has a keyring of its process");
+    if (answers[KEYS] > 0 || answers[THREAD_KEYS] > 0) /* the size of the list of keys */
+        return report_confinement_error(-EOPNOTSUPP, thread,
+                                        "has a keyring of its process or thread");
     r = check_landlock_domain(domains);
     if (r != 0)
         return report_confinement_error(r < 0 ? r : -EOPNOTSUPP, thread,
                                         r < 0 ? "can't be read" : "in a Landlock domain");
     fill_record(answers, record);
     return 0;
-}
-
-static int write_confinement_record(const struct confinement_record *record)
-{
-    if (confinement.file < 0)
-        confinement.file =
-            fd_move_up(openat(confinement.images, CONFINEMENT_FILE,
-                              O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600));
-    if (confinement.file < 0)
-        return -errno;
-    return write(confinement.file, record, sizeof *record) == sizeof *record ? 0 : -ENOSPC;
 }
 
 static int save_confinement(pid_t thread)
@@ -274,9 +273,11 @@ static int save_confinement(pid_t thread)
         usual = record;
         memcpy(usual_rights, rights, sizeof usual_rights);
     }
-    return r == 0 && record.set ? report_confinement_error(write_confinement_record(&record),
-                                                           thread, "can't be saved")
-                                : r;
+    if (r < 0 || !record.set)
+        return r;
+    r = records_append(confinement.images, CONFINEMENT_FILE, &confinement.file, &record,
+                       sizeof record);
+    return report_confinement_error(r, thread, "can't be saved");
 }
 
 /* CRIU may read the registers of a thread more than once. */
@@ -400,6 +401,8 @@ static int restore_limit(struct tracee *tracee, enum confinement which,
         return set_memory_policy(tracee, record);
     case CONFINEMENT_LOCKING:
         return (int)tracee_call(tracee, SYS_mlockall, value, 0, 0, 0);
+    case CONFINEMENT_HUGE_PAGES:
+        return (int)tracee_call(tracee, SYS_prctl, PR_SET_THP_DISABLE, 1, value, 0);
     default:
         return -EBADMSG;
     }

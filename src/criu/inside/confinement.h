@@ -36,6 +36,7 @@ enum confinement {
     CONFINEMENT_MERGING,         /* PR_SET_MEMORY_MERGE */
     CONFINEMENT_MEMORY_POLICY,   /* set_mempolicy(2); with `nodes` */
     CONFINEMENT_LOCKING,         /* mlockall(2), MCL_FUTURE and MCL_ONFAULT */
+    CONFINEMENT_HUGE_PAGES,      /* the flags of PR_SET_THP_DISABLE */
     CONFINEMENTS,
 };
 
@@ -48,6 +49,8 @@ struct confinement_record {
     uint32_t values[CONFINEMENTS]; /* the argument that sets the limit */
     uint64_t nodes[CONFINEMENT_NODES / 64];
 };
+
+_Static_assert(sizeof(struct confinement_record) == 184, "existing snapshots have such records");
 
 /* Call it before CRIU works, while /proc is that of CRIU's pid namespace. `images`: the directory
  * of the images. */

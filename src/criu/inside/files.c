@@ -34,6 +34,7 @@
 #include "criu/inside/own-proc.h"
 #include "criu/inside/pagemap.h"
 #include "criu/inside/plugins.h"
+#include "criu/inside/protection.h"
 #include "criu/inside/rights.h"
 #include "criu/inside/security-module.h"
 
@@ -43,7 +44,9 @@ static int reopen_changed(int directory, const char *path, int fd)
 {
     if (strcmp(path, "mountinfo") == 0)
         return mount_lines_reopen(fd);
-    return strcmp(path, "smaps") == 0 ? forked_devices_reopen(directory, fd) : fd;
+    if (strcmp(path, "smaps") == 0)
+        return protection_save_mappings(directory, forked_devices_reopen(directory, fd));
+    return fd;
 }
 
 static bool is_in_proc(int directory)

@@ -43,6 +43,7 @@
 #include "criu/inside/own-proc.h"
 #include "criu/inside/pagemap.h"
 #include "criu/inside/plugins.h"
+#include "criu/inside/protection.h"
 #include "criu/inside/rights.h"
 #include "criu/inside/subreapers.h"
 #include "criu/inside/syscalls.h"
@@ -146,6 +147,7 @@ static void go_inside(void)
     amx_begin(CRIU_IMAGES_FD);
     deferred_state_begin(CRIU_IMAGES_FD);
     confinement_begin(CRIU_IMAGES_FD);
+    protection_begin(CRIU_IMAGES_FD);
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);
     bulk_begin(CRIU_IMAGES_FD);

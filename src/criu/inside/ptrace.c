@@ -21,6 +21,7 @@
 #include "criu/inside/deferred-state.h"
 #include "criu/inside/injected.h"
 #include "criu/inside/inside.h"
+#include "criu/inside/protection.h"
 #include "criu/inside/undo-log.h"
 
 /* Restored threads leave CRIU's code by PTRACE_SYSCALL, and then CRIU detaches from one after the
@@ -48,13 +49,18 @@ static int finish_restored_threads(long request, pid_t thread)
      * memory that it shares with others. */
     if (request != PTRACE_DETACH)
         return 0;
-    while (r == 0 && count > 0) {
-        r = deferred_state_restore(threads[--count]);
+    for (size_t i = count; r == 0 && i-- > 0;) {
+        r = deferred_state_restore(threads[i]);
         if (r == 0)
-            r = amx_finish(threads[count]);
-        if (r == 0)
-            r = confinement_finish(threads[count]);
+            r = amx_finish(threads[i]);
     }
+    /* Seals and limits come last, because they forbid changes to the memory of the whole process.
+     */
+    for (size_t i = count; r == 0 && i-- > 0;)
+        r = protection_finish(threads[i]);
+    for (size_t i = count; r == 0 && i-- > 0;)
+        r = confinement_finish(threads[i]);
+    count = 0;
     return r;
 }
 

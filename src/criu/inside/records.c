@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "criu/inside/records.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "criu/inside/descriptors.h"
 #include "criu/inside/inside.h"
 
 struct records records_open(int images, const char *name, size_t size)
@@ -23,4 +25,14 @@ struct records records_open(int images, const char *name, size_t size)
         _exit(INSIDE_FAILED);
     (void)close(file);
     return (struct records){mapped, (size_t)st.st_size / size};
+}
+
+int records_append(int images, const char *name, int *file, const void *record, size_t size)
+{
+    if (*file < 0)
+        *file = fd_move_up(
+            openat(images, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600));
+    if (*file < 0)
+        return -errno;
+    return write(*file, record, size) == (ssize_t)size ? 0 : -ENOSPC;
 }
