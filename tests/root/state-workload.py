@@ -4,8 +4,10 @@
 
 Each sets something up, prints "ready", and on SIGUSR1 checks it and prints "ok N", or what is wrong.
 """
+import contextlib
 import ctypes
 import fcntl
+import itertools
 import mmap
 import os
 import queue
@@ -16,6 +18,7 @@ import struct
 import subprocess
 import sys
 import threading
+import time
 
 libc = ctypes.CDLL(None, use_errno=True)
 HELD = []  # what has to stay open
@@ -496,6 +499,177 @@ def check_adopted_daemon(_):
     assert [int(parent), int(session)] == HELD, (parent, session, HELD)
 
 
+# ---- kinds that return a function, whose result has to stay the same ----
+
+MMAP, MBIND, MSEAL, PKEY_MPROTECT, PKEY_ALLOC, PKEY_FREE = 9, 237, 462, 329, 330, 331
+ADD_KEY, KEYCTL, SCHED_SETATTR, SCHED_GETATTR = 248, 250, 314, 315
+PAGE = 4096
+libc.syscall.restype = ctypes.c_long
+
+
+def new_page(access=3):
+    return call(libc.syscall, MMAP, 0, PAGE, access, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, 0)
+
+
+def works(*arguments):
+    try:
+        return call(*arguments) >= 0
+    except Unavailable:
+        return False
+
+
+def sealed_memory(_):
+    pages = [new_page(), new_page()]
+    call(libc.syscall, MSEAL, pages[0], PAGE, 0)
+    return lambda: [works(libc.mprotect, page, PAGE, 3) for page in pages]
+
+
+def protection_keys(_, rights=2):
+    """A key that was freed, one that protects a page, and an unused one."""
+    keys = [call(libc.syscall, PKEY_ALLOC, 0, each) for each in (0, rights, 0)]
+    page, scratch, zeros = new_page(), new_page(), os.open("/dev/zero", os.O_RDONLY)
+    ctypes.memset(page, 7, PAGE)
+    call(libc.syscall, PKEY_MPROTECT, page, PAGE, 3, keys[1])
+    call(libc.syscall, PKEY_FREE, keys[0])
+    return lambda: (works(libc.read, zeros, page, 1), [libc.pkey_get(key) for key in keys],
+                    [works(libc.syscall, PKEY_MPROTECT, scratch, PAGE, 3, key) for key in range(16)])
+
+
+def protection_keys_beside_code(directory):
+    """The kernel takes the first key for memory that may only be executed."""
+    new_page(mmap.PROT_EXEC)
+    return protection_keys(directory)
+
+
+def unreadable_key(directory):
+    return protection_keys(directory, rights=1)
+
+
+def huge_pages_on_request(_):
+    call(libc.prctl, 41, 1, 2, 0, 0)
+    return lambda: libc.prctl(42, 0, 0, 0, 0)
+
+
+def time_slice(_):
+    now = ctypes.create_string_buffer(48)
+    call(libc.syscall, SCHED_SETATTR, 0, struct.pack("IIQiIQQQ", 48, 0, 0, os.nice(0), 0, 5000000, 0, 0), 0)
+    return lambda: (call(libc.syscall, SCHED_GETATTR, 0, now, 48, 0), now.raw)
+
+
+def extended_attributes(_):
+    paths = ["/dev/shm/folder", "/dev/shm/folder/file"]
+    os.mkdir(paths[0])
+    os.mknod(paths[1])
+    for path, value in zip(paths, (b"", b"\0\xff" * 500)):
+        call(libc.setxattr, path.encode(), b"trusted.\xff", value, len(value), 0)
+    return lambda: [os.getxattr(path, b"trusted.\xff") for path in paths]
+
+
+def packet_headers(_):
+    padding = b"\0\0\1\4\0\0\0\0"
+    rows = [(socket.socket(), 0, socket.IP_OPTIONS, b"\1" * 40),
+            (socket.socket(socket.AF_INET6, socket.SOCK_DGRAM), 41, socket.IPV6_HOPOPTS, padding),
+            (socket.socket(socket.AF_INET6), 41, socket.IPV6_DSTOPTS, padding)]
+    for one, *option in rows:
+        one.setsockopt(*option)
+    return lambda: [one.getsockopt(level, name, 64) for one, level, name, _ in rows]
+
+
+def all_numeric_options(_):
+    """Tries every number, so it also finds the options of a newer kernel."""
+    # TCP_REPAIR, IPV6_ADDRFORM and IP_OPTIONS are no numbers to keep, UDP_CORK is refused, and
+    # TCP_QUICKACK is temporary. Streams have no multicast, and unix sockets ignore SO_REUSEADDR.
+    never = {(6, 19), (41, 1), (0, 4), (17, 1), (6, 12)}
+    multicast_options = {(0, 34), (0, 49), (41, 19), (41, 29)}
+    kinds = [(socket.AF_UNIX, socket.SOCK_STREAM, {(1, 2)})]
+    for family in (socket.AF_INET, socket.AF_INET6):
+        kinds += [(family, socket.SOCK_STREAM, multicast_options), (family, socket.SOCK_DGRAM, set())]
+    changed = {}
+    for family, kind, ignored in kinds:
+        options = set(itertools.product((0, 1, 6, 17, 41), range(1, 128))) - never - ignored
+        for option, value in itertools.product(options, (5000, 0, 1)):
+            one = socket.socket(family, kind)
+            with contextlib.suppress(OSError):
+                before = one.getsockopt(*option)
+                one.setsockopt(*option, value)
+                if one.getsockopt(*option) != before:
+                    changed[family, kind, option] = one, one.getsockopt(*option)
+    assert len(changed) > 200
+    return lambda: [key for key, (one, value) in changed.items() if one.getsockopt(*key[2]) != value]
+
+
+def session_keyring(_):
+    call(libc.syscall, KEYCTL, 1, 0)  # a new one
+    call(libc.syscall, ADD_KEY, b"user", b"name", b"x", 1, -3)
+    return lambda: works(libc.syscall, KEYCTL, 10, -3, b"user", b"name", 0)
+
+
+def processor_time(_):
+    while time.process_time() < 0.5:
+        pass
+    return lambda: time.process_time() >= 0.5
+
+
+def semaphore_undo(_):
+    """Each look undoes the adjustment, as the end of the process would, and makes it again."""
+    semaphore = call(libc.semget, 0, 1, 0o600)
+
+    def value_after_undo():
+        call(libc.unshare, 0x40000)  # CLONE_SYSVSEM
+        value = call(libc.semctl, semaphore, 0, 12)
+        call(libc.semop, semaphore, struct.pack("Hhh", 0, 1, 0x1000), 1)
+        return value
+    return value_after_undo
+
+
+def unnamed_file(directory):
+    files = [os.open(directory, os.O_TMPFILE | os.O_RDWR) for _ in range(2)]
+
+    def link_next():
+        with open(files.pop(), "rb") as file:
+            return works(libc.linkat, file.fileno(), b"", -1, f"{directory}/{len(files)}".encode(), 0x1000)
+    return link_next
+
+
+def peer_user(_):
+    os.seteuid(5)
+    HELD.extend(socket.socketpair())
+    os.seteuid(0)
+    return lambda: HELD[0].getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+
+
+# ---- more kinds that are refused or reported ----
+
+
+def thread_keyring(_):
+    call(libc.syscall, ADD_KEY, b"user", b"name", b"x", 1, -1)
+
+
+def corked_datagram(_):
+    HELD.append(socket.socket(type=socket.SOCK_DGRAM))
+    HELD[0].setsockopt(socket.IPPROTO_UDP, 1, 1)
+
+
+def unread_error(_):
+    HELD.append(socket.socket(type=socket.SOCK_DGRAM))
+    HELD[0].connect(("127.0.0.1", 9))
+    HELD[0].send(b"x")
+    select.select(HELD, [], [])
+
+
+def unread_urgent(_):
+    HELD.extend(socket.socketpair())
+    call(libc.send, HELD[0].fileno(), b"x", 1, int(socket.MSG_OOB))
+
+
+def directory_watch(directory):
+    call(libc.fcntl, os.open(directory, os.O_RDONLY), fcntl.F_NOTIFY, fcntl.DN_CREATE)
+
+
+def bound_memory(_):
+    call(libc.syscall, MBIND, new_page(), PAGE, 2, ctypes.byref(ctypes.c_long(1)), 64, 0)
+
+
 def nothing(_):
     pass
 
@@ -515,7 +689,8 @@ def main():
     answers = 0
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGTERM])
     try:
-        globals()[kind](directory)
+        observe = globals()[kind](directory) or (lambda: None)
+        before = observe()
     except Unavailable as reason:
         print("skip:", reason, flush=True)
     print("ready", flush=True)
@@ -523,6 +698,7 @@ def main():
         answers += 1
         try:
             CHECKS.get(kind, nothing)(directory)
+            assert (now := observe()) == before, (before, now)
             print("ok", answers, flush=True)
         except (AssertionError, OSError) as error:
             print(f"wrong: {error!r}", flush=True)

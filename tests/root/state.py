@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from scripts import Case, table
 
-from harness import equal
+from harness import Failure, Skip, equal, read, wait_until
 from harness.namespaces import MOUNT, unshare
 from harness.plugin import needs_root
 from harness.snapshotctl import expect_gone
@@ -65,6 +65,48 @@ def told(case, code):
     expect_gone(source)
 
 
+def lost(case):
+    """What docs/state.md lists as not seen. The copy runs, and only this is different."""
+    case.start()
+    copy = case.product.restore(case.product.checkpoint("w")["id"], "--name", "w")
+    with pytest.raises(Failure, match="wrong: AssertionError"):
+        copy.expect(1)
+
+
+def policy_on_two_nodes(case, level):
+    """The policy matters only on a machine with several nodes, so snapshotctl is shown one."""
+    online, two = "/sys/devices/system/node/online", pathlib.Path(case.directory, "online")
+    if not os.path.exists(online):
+        raise Skip("this kernel has no NUMA")
+    case.start()
+    two.write_text("0-1\n")
+    subprocess.run(["mount", "--bind", two, online], check=True)
+    try:
+        equal(case.findings().get("numa-policy-lost"), level)
+    finally:
+        subprocess.run(["umount", online], check=True)
+
+
+def control_groups(case):
+    """A group of some processes is reported, and so is a limit for all of them."""
+    top, limit = pathlib.Path("/sys/fs/cgroup/memory"), "memory.limit_in_bytes"
+    if not top.exists():
+        top, limit = top.parent, "memory.max"
+    group = top / os.path.basename(case.directory)
+    main = case.start().pid
+    root = read(f"/proc/{main}/stat").rpartition(")")[2].split()[1]
+    group.mkdir()
+    try:
+        for name, value, level in (("cgroup.procs", main, "warn"), ("cgroup.procs", root, None),
+                                   (limit, 1 << 30, "warn")):
+            (group / name).write_text(str(value))
+            equal(case.findings().get("cgroup-lost"), level, f"after {value} in {name}")
+    finally:
+        case.product.call("stop", "w")
+        wait_until(lambda: not read(group / "cgroup.procs"), "an empty control group")
+        group.rmdir()
+
+
 def machine_mounts(case):
     """What the machine mounts and unmounts meanwhile reaches the workload, and is nothing of its own."""
     private = case.directory + "/private"
@@ -115,6 +157,29 @@ ROWS = [
     ("landlock_network", refused, "landlock"),
     ("landlock_thread", refused, "landlock"),
     ("landlock_child", refused, "landlock"),
+    ("thread_keyring", refused, "process-keyring"),
+    ("corked_datagram", refused, "socket-option"),
+    ("unreadable_key", refused, "memory-protected"),
+    ("sealed_memory", kept),
+    ("protection_keys", kept),
+    ("protection_keys_beside_code", kept),
+    ("huge_pages_on_request", kept),
+    ("time_slice", kept),
+    ("extended_attributes", kept),
+    ("packet_headers", kept),
+    ("all_numeric_options", kept),
+    ("unread_error", told, "unread-lost"),
+    ("unread_urgent", told, "unread-lost"),
+    ("directory_watch", told, "dnotify-lost"),
+    ("peer_user", told, "unix-peer-user"),
+    ("bound_memory", policy_on_two_nodes, "warn"),
+    ("nothing", policy_on_two_nodes, None),
+    ("nothing", control_groups),
+    ("session_keyring", lost),
+    ("processor_time", lost),
+    ("semaphore_undo", lost),
+    ("unnamed_file", lost),
+    ("peer_user", lost),
 ]
 
 

@@ -119,7 +119,13 @@ const struct command run_definition = {
         "a second SIGTERM, a second or more after the first one, kills the workload. So does the "
         "third Ctrl-C within two seconds.\n\n"
         "Put the options of snapshotctl before the program. Everything after its name is passed to "
-        "the program.",
+        "the program.\n\n"
+        "A restored program lacks some state without a warning: keys of the session keyring, "
+        "SEM_UNDO adjustments, the processor time used so far, the right to link an O_TMPFILE "
+        "file, "
+        "its own user as the peer of a unix socket, "
+        "and Landlock domains and keyrings that /proc gives no sign of. docs/state.md has the "
+        "list.",
     .options = run_options,
     .operand = {.name = "COMMAND",
                 .minimum = 1,
