@@ -14,7 +14,7 @@ import urllib.parse
 import machine
 from machine import Failure
 
-POLL = 0.1  # seconds between two looks at something in a cluster
+POLL = 0.2  # seconds between two looks at something in a cluster
 TIMEOUT = 30
 NEWNET = 0x40000000
 # All kinds in one answer each for /api and /apis.

@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import subprocess
 
+import machine
 from images import Unavailable
 
 TOOLS = pathlib.Path(__file__).resolve().parents[2] / "tools"
@@ -80,7 +81,7 @@ class Programs:
         """What daemons see of this machine's settings: nothing. No proxy is asked by any."""
         first = [self.bin] if self.bin else [pathlib.Path(self.path("containerd")).parent]
         return {"PATH": os.pathsep.join([*map(str, first), PLACES]), "HOME": str(home),
-                "LC_ALL": "C.UTF-8"}
+                "LC_ALL": "C.UTF-8", **machine.GO_SETTINGS}
 
     def check(self):
         """Says what is missing before anything is started."""

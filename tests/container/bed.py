@@ -273,7 +273,8 @@ class Containerd:
         self.interface = None
         for path in (self.root, self.state, self.logs, self.directory / "cni"):
             path.mkdir(parents=True)
-        self.environment = {**os.environ, "PATH": f"{self.folder}:/usr/sbin:/usr/bin:/sbin:/bin"}
+        self.environment = {**os.environ, **machine.GO_SETTINGS,
+                            "PATH": f"{self.folder}:/usr/sbin:/usr/bin:/sbin:/bin"}
         self.config = self.directory / "config.toml"
         self.config.write_text(self.configuration())
         (self.directory / "cni/10-pods.conflist").write_text(json.dumps(self.network(subnet)))

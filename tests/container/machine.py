@@ -15,6 +15,8 @@ from harness import Failure, alive, read, run, wait_until  # noqa: E402
 
 __all__ = ["Failure", "alive", "read", "run", "wait_until"]
 
+# Many small programs in Go share the processors. They collect less garbage, and no idle thread spins.
+GO_SETTINGS = {"GOGC": "400", "GOMAXPROCS": "1"}
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
 NETWORKS = pathlib.Path("/run/netns")
 POLL = 0.02
