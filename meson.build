@@ -42,7 +42,8 @@ curl = dependency('libcurl', version: '>=7.85').partial_dependency(compile_args:
 dl = cc.find_library('dl', required: false)
 threads = dependency('threads')
 cmocka = dependency('cmocka', required: get_option('tests'))
-python = find_program('python3')
+# The distribution's comes first: it has the packages of tools/install-dependencies.
+python = find_program('/usr/bin/python3', 'python3')
 
 libexecdir = get_option('prefix') / get_option('libexecdir') / 'stasis'
 

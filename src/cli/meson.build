@@ -22,7 +22,13 @@ cli_lib = static_library('cli',
 cli = declare_dependency(link_with: cli_lib, include_directories: source_dir,
   dependencies: cli_dependencies)
 
-snapshotctl = executable('snapshotctl', 'main.c', dependencies: cli, install: true)
+# Tests start it thousands of times, and the tables of sanitizers take long to relocate.
+quick_start = []
+if get_option('b_sanitize') == 'address,undefined' and cc.get_id() == 'gcc'
+  quick_start = ['-no-pie', '-static-libasan', '-static-libubsan']
+endif
+snapshotctl = executable('snapshotctl', 'main.c', dependencies: cli, link_args: quick_start,
+  install: true)
 
 # `kubectl snapshot` is this program.
 install_symlink('kubectl-snapshot', pointing_to: 'snapshotctl', install_dir: get_option('bindir'))
