@@ -42,7 +42,7 @@ images: ## build the container images; BASE=IMAGE also builds a placeholder for 
 	@tools/build-images --save build-images $(if $(BASE),--base $(BASE))
 
 clean: ## remove what was built
-	@rm -rf build build-asan build-tsan build-clang build-coverage build-fuzz build-install build-images \
+	@rm -rf build build-asan build-tsan build-coverage build-fuzz build-install build-images \
 		build-packages build-release
 
 help: ## show this list

@@ -1,6 +1,9 @@
 # Simulations: a virtual clock, a server that is made up, worlds by their seeds. Sanitizers make them six
 # times as slow, so they see every fourth world, and the plain build all.
 sim_share = get_option('b_sanitize') == 'none' ? 1 : 4
+if get_option('b_coverage')
+  sim_share = 20
+endif
 fake_server = static_library('fake-server', 'fake-server.c', 'fake-server-objects.c', include_directories: source_dir,
   dependencies: [basic, kube])
 foreach name, seeds : {'reflector': 3000, 'lease': 300, 'queue': 3000, 'update': 400,
