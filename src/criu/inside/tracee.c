@@ -40,7 +40,7 @@ int tracee_read(const struct tracee *tracee, unsigned long address, void *data, 
 {
     struct iovec to = {.iov_base = data, .iov_len = size};
     struct iovec from = {.iov_base = (void *)address, .iov_len = size};
-    long n = syscall(SYS_process_vm_readv, tracee->thread, &to, 1, &from, 1, 0);
+    long n = syscall(SYS_process_vm_readv, tracee->thread, &to, 1UL, &from, 1UL, 0UL);
 
     if (n < 0)
         return -errno;
