@@ -36,7 +36,7 @@ char *fd_read_all(int fd, size_t *ret_length)
 {
     size_t length = 0, capacity = 1 << 16;
     char *text = malloc(capacity);
-    ssize_t n;
+    ssize_t n = 0;
 
     while (text && (n = read(fd, text + length, capacity - length)) > 0) {
         length += (size_t)n;
@@ -47,6 +47,10 @@ char *fd_read_all(int fd, size_t *ret_length)
                 free(text);
             text = grown;
         }
+    }
+    if (n < 0) {
+        free(text);
+        return NULL;
     }
     *ret_length = length;
     return text;
