@@ -131,6 +131,7 @@ static void *watch_mappings(void *context)
 {
     struct prefault *prefault = context;
 
+    (void)pthread_setname_np(pthread_self(), "cuda-prefault");
     for (; !atomic_load(&prefault->ended); clock_sleep_msec(POLL_MSEC)) {
         uint64_t bytes = read_data_bytes(prefault->directory);
         struct mapping_table table;

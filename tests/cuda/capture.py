@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The CRIU plugin in a capture: however it ends, the workload runs on or its images are complete."""
+import glob
 import os
 import signal
 import stat
@@ -235,9 +236,9 @@ def processes_are_saved_at_the_same_time(place):
     owner.ok("capture-plugin")
     place.machine("hang checkpoint")
     criu = owner.criu("dump", "-t", workload.pid)
-    wait_until(lambda: any(read(f"/proc/{pid}/comm") == "cuda-worker\n" and
-                           len(os.listdir(f"/proc/{pid}/task")) == 3 for pid in tree(os.getpid())),
-               "three calls of the driver")
+    expected = 3 * ["cuda-prefault\n"] * (len(os.sched_getaffinity(0)) > 1) + 3 * ["cuda-worker\n"]
+    wait_until(lambda: any(sorted(map(read, glob.glob(f"/proc/{pid}/task/*/comm"))) == expected
+                           for pid in tree(os.getpid())), "three calls of the driver")
     check(all(int(status_field(*thread, "SigBlk"), 16) == ALL_BUT_TRAP for thread in threads), "three threads")
     os.kill(criu, signal.SIGKILL)
     owner.ok("wait")
