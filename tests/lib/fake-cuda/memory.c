@@ -294,8 +294,8 @@ static bool stage(struct fake_memory *memory)
 {
     if (memory->imported)
         return true;
-    memory->staged =
-        mmap(NULL, memory->length, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    memory->staged = mmap(NULL, memory->length, PROT_READ | PROT_WRITE,
+                          MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
     if (memory->staged == MAP_FAILED) {
         memory->staged = NULL;
         return false;
