@@ -76,6 +76,7 @@ def parameter_sums(model: LlamaForCausalLM) -> str:
         rows = bits.reshape(-1, bits.shape[-1]).sum(dim=1, dtype=torch.int64)
         weights = torch.arange(1, rows.numel() + 1, device=rows.device, dtype=torch.int64)
         digest.update(f"{name} {int((rows * weights).sum())}\n".encode())
+    torch.cuda.empty_cache()  # or 4 GB of temporary values would be in each snapshot
     return digest.hexdigest()
 
 
