@@ -29,7 +29,6 @@ bool process_maps_libcuda(pid_t pid)
 
 bool process_is_in_cuda_job(pid_t pid)
 {
-    enum { ENVIRONMENT_MAXIMUM = 8 << 20 };
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/environ", (int)pid), *environment = NULL;
     size_t length = 0;
 

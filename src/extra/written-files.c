@@ -16,7 +16,7 @@
 
 /* The workload is frozen meanwhile, and its directory may be on a slow file server. */
 enum { DIRECTORIES_MAXIMUM = 16, ENTRIES_MAXIMUM = 4096, FILES_MAXIMUM = 256 };
-enum { SEARCH_USEC = 200000, ENVIRONMENT_MAXIMUM = 1 << 20 };
+enum { SEARCH_USEC = 200000 };
 enum { FILE_TIME_MSEC = 20 }; /* the clock of file times may be behind by as much */
 
 struct written_search {

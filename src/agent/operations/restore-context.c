@@ -11,8 +11,6 @@
 #include "proc/process.h"
 #include "protocol/vocabulary.h"
 
-enum { ENVIRONMENT_MAXIMUM = 8 << 20 };
-
 /* In alphabetical order. Workers ignore those that they do not know. */
 static const char *const names[] = {
     "CONTAINER_NAME",

@@ -43,8 +43,6 @@ struct target_marker {
     ino_t inode;
 };
 
-enum { ENVIRONMENT_MAXIMUM = 8 << 20 }; /* of a process, in bytes */
-
 struct container_restore {
     struct restore common;
     const struct container_restore_request *request;
