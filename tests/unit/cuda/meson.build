@@ -5,3 +5,4 @@ foreach name : ['action', 'device-map', 'devices', 'driver', 'huge-pages', 'pref
     depends: [fake_cuda, fake_nvml, fake_cuda_550],
     env: {'FAKE_CUDA': fake_cuda_directory})
 endforeach
+executable('bench-prefault', '../../../bench/prefault.c', dependencies: cuda)
