@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "extra/socket-options.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <linux/capability.h>
 #include <netinet/in.h>
@@ -38,7 +39,7 @@ enum option_use {
     UNCONNECTED, /* the kernel changes it once there is a connection */
     PRIVILEGED,  /* needs CAP_NET_ADMIN */
     RAW,         /* needs CAP_NET_ADMIN or CAP_NET_RAW */
-    HEADER,      /* bytes for each packet, none by default; needs the rights of RAW */
+    HEADER,      /* bytes for each packet, none by default */
     BEST_EFFORT, /* the kernel also changes it by itself, so a failure to set it doesn't matter */
     UNSUPPORTED  /* the kernel doesn't reveal the state behind it, so it can't be restored */
 };
@@ -80,7 +81,7 @@ static const struct socket_option {
     {"IP_TOS", IPPROTO_IP, 1, ANYWHERE},
     {"IP_TTL", IPPROTO_IP, 2, ANYWHERE},
     {"IP_PKTINFO", IPPROTO_IP, 8, ANYWHERE},
-    {"SO_PRIORITY", SOL_SOCKET, 12, RAW}, /* after IP_TOS, which changes it */
+    {"SO_PRIORITY", SOL_SOCKET, 12, ANYWHERE}, /* after IP_TOS, which changes it */
     {"IP_OPTIONS", IPPROTO_IP, 4, HEADER},
     {"IP_RECVOPTS", IPPROTO_IP, 6, ANYWHERE},
     {"IP_RETOPTS", IPPROTO_IP, 7, ANYWHERE},
@@ -330,6 +331,8 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
     bool connected = kind && is_connected(fd, kind);
 
     for (size_t i = 0; kind && i < OPTIONS; i++) {
+        bool overwritten =
+            text_equal(options[i].name, "SO_PRIORITY") && json_object_get(values, "IP_TOS");
         struct option_value value;
 
         if (kind->default_values[i].length == 0 && options[i].use != UNSUPPORTED &&
@@ -340,7 +343,8 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
             (kind->type == SOCK_STREAM && options[i].use == NO_STREAM))
             continue;
         value = read_socket_option(fd, &options[i]);
-        if (value.length == 0 || is_same_value(&value, &kind->default_values[i]) ||
+        if (value.length == 0 ||
+            (!overwritten && is_same_value(&value, &kind->default_values[i])) ||
             is_computed_segment_size(&options[i], &value))
             continue;
         if (options[i].use == UNSUPPORTED || value.length == VALUE_MAXIMUM) {
@@ -415,10 +419,9 @@ static bool parse_value(const char *text, struct option_value *ret)
 
 static bool may_set_option(const struct credentials *creator, enum option_use use)
 {
-    if (!creator || (use != PRIVILEGED && use != RAW && use != HEADER) ||
-        credentials_have(creator, CAP_NET_ADMIN))
+    if (!creator || (use != PRIVILEGED && use != RAW) || credentials_have(creator, CAP_NET_ADMIN))
         return true;
-    return use != PRIVILEGED && credentials_have(creator, CAP_NET_RAW);
+    return use == RAW && credentials_have(creator, CAP_NET_RAW);
 }
 
 static int set_option(const struct option_job *job, int fd, const struct socket_option *option,
@@ -475,12 +478,30 @@ static int set_socket(const struct option_job *job, const json_t *entry, struct 
     return r < 0 ? error_wrap(error, r, "Descriptor %d of process %d", fd, (int)pid) : 0;
 }
 
+/* Some values of an option need a capability, and others don't. Without the capabilities that the
+ * processes lack, the kernel decides for this child as it would for them. */
+static int drop_network_capabilities(const struct credentials *creator)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+
+    if (syscall(SYS_capget, &header, sets) < 0)
+        return -errno;
+    if (!credentials_have(creator, CAP_NET_ADMIN))
+        sets[0].effective &= ~CAP_TO_MASK(CAP_NET_ADMIN);
+    if (!credentials_have(creator, CAP_NET_RAW))
+        sets[0].effective &= ~CAP_TO_MASK(CAP_NET_RAW);
+    return syscall(SYS_capset, &header, sets) < 0 ? -errno : 0;
+}
+
 static int set_all_sockets(void *context)
 {
     const struct option_job *job = context;
     struct error error = ERROR_INIT;
-    int r = 0;
+    int r = job->creator ? drop_network_capabilities(job->creator) : 0;
 
+    if (r < 0)
+        return r;
     for (size_t i = 0; r == 0 && i < json_array_size(job->list); i++)
         r = set_socket(job, json_array_get(job->list, i), &error);
     error_pack(r, &error, job->packet);
@@ -494,6 +515,7 @@ int socket_options_apply(const json_t *list, pid_t inside, const struct credenti
     struct option_job job = {.list = list, .creator = creator};
     int r;
 
+    assert(inside || !creator); /* only a child may drop capabilities */
     if (json_array_size(list) == 0)
         return 0;
     job.packet = helper_memory(sizeof *job.packet);

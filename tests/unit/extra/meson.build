@@ -1,4 +1,4 @@
-foreach name : ['kept-files', 'shared-memory', 'socket-links']
+foreach name : ['kept-files', 'shared-memory', 'socket-links', 'socket-options']
   test(name,
     executable('test-' + name, 'test-' + name + '.c',
       dependencies: [basic, proc, extra, criu_messages, cmocka]),
