@@ -54,15 +54,17 @@ static bool is_stream(int socket)
 /* Names what waits in a file and CRIU does not save, or returns NULL. Nothing is consumed. */
 static const char *find_unsaved_input(const struct open_descriptor *open, int copy)
 {
-    struct pollfd question = {.fd = copy, .events = POLLPRI};
+    struct pollfd question = {.fd = copy, .events = POLLIN | POLLPRI | POLLRDHUP};
     int waiting = 0;
 
     if (is_socket(open) && poll(&question, 1, 0) > 0 && question.revents & (POLLERR | POLLPRI))
         return question.revents & POLLERR ? "errors" : "out-of-band data";
     /* CRIU saves the messages in TCP, unix and netlink sockets. */
     if (open->kind == FILE_KIND_UNIX_SOCKET || open->kind == FILE_KIND_NETLINK_SOCKET ||
-        (open->kind == FILE_KIND_INET_SOCKET && is_stream(copy)) ||
-        ioctl(copy, FIONREAD, &waiting) < 0 || waiting == 0)
+        (open->kind == FILE_KIND_INET_SOCKET && is_stream(copy)))
+        return NULL;
+    /* FIONREAD returns the length of the first datagram, which may be empty. */
+    if (question.revents != POLLIN && (ioctl(copy, FIONREAD, &waiting) < 0 || waiting == 0))
         return NULL;
     return is_watch(open) ? "events of files" : "datagrams";
 }
