@@ -150,7 +150,6 @@ static int save_contents_of_kind(struct save *save, int directory, const char *n
                                  unsigned depth, struct error *error)
 {
     CLEANUP(close_fd) int fd = -1;
-    int r;
 
     if (S_ISLNK(st->st_mode)) {
         char target[4096];
@@ -168,13 +167,24 @@ static int save_contents_of_kind(struct save *save, int directory, const char *n
     fd = openat(directory, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0)
         return shared_memory_save_error(error, errno, path);
-    r = xattrs_read(fd, XATTRS_MAXIMUM - save->xattr_bytes, entry);
-    if (r < 0)
-        return shared_memory_save_error(error, r, path);
-    save->xattr_bytes += r;
     if (S_ISDIR(st->st_mode))
         return save_directory(save, steal_fd(&fd), path, depth + 1, error);
     return save_contents(save, fd, (uint64_t)st->st_size, path, entry, error);
+}
+
+/* Returns whether the file has extended attributes, or a negative errno. */
+static int save_xattrs(struct save *save, int directory, const char *name, const char *path,
+                       mode_t mode, json_t *entry, struct error *error)
+{
+    int bytes = xattrs_read(directory, name, XATTRS_MAXIMUM - save->xattr_bytes, entry);
+
+    if (bytes == -E2BIG || (bytes > 0 && (S_ISLNK(mode) || !file_kind_name(mode))))
+        return error_set(error, "shm-attributes", 0,
+                         "Can't save the extended attributes of /dev/shm/%s", path);
+    if (bytes < 0)
+        return shared_memory_save_error(error, bytes, path);
+    save->xattr_bytes += bytes;
+    return bytes > 0;
 }
 
 static int save_entry(struct save *save, int directory, const char *prefix, const char *name,
@@ -182,18 +192,25 @@ static int save_entry(struct save *save, int directory, const char *prefix, cons
 {
     CLEANUP(free_ptr) char *path = text_format("%s%s%s", prefix, *prefix ? "/" : "", name);
     CLEANUP(free_ptr) char *encoded = encode_name(path);
+    json_auto_t *xattrs = json_object();
+    bool is_top = text_equal(path, ".");
     struct stat st;
     json_t *entry;
+    int r;
 
     if (fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return shared_memory_save_error(error, errno, path);
-    if (!file_kind_name(st.st_mode))
+    r = save_xattrs(save, directory, name, path, st.st_mode, xattrs, error);
+    if (r < 0)
+        return r;
+    if (!file_kind_name(st.st_mode) || (is_top && r == 0))
         return 0;
     if (json_array_size(save->entries) >= ENTRIES_MAXIMUM)
         return shared_memory_save_error(error, E2BIG, path);
     entry = describe_file(&st, encoded);
     (void)json_array_append_new(save->entries, entry);
-    if (S_ISREG(st.st_mode) && note_hard_link(save, &st, encoded, entry))
+    (void)json_object_update(entry, xattrs);
+    if (is_top || (S_ISREG(st.st_mode) && note_hard_link(save, &st, encoded, entry)))
         return 0;
     return save_contents_of_kind(save, directory, name, path, &st, entry, depth, error);
 }
@@ -242,6 +259,8 @@ int shared_memory_save(int from, int snapshot, uint64_t *ret_bytes, struct error
     save.entries = json_array();
     save.seen = json_object();
     r = save_directory(&save, copy, "", 0, error);
+    if (r == 0)
+        r = save_entry(&save, from, "", ".", 0, error);
     if (r == 0 && json_array_size(save.entries) > 0)
         r = write_index(&save, error);
     else if (r == 0)
@@ -382,6 +401,8 @@ static int load_entry(int saved, int to, const json_t *entry, struct error *erro
 
     if (!path || !*path)
         return error_set(error, "snapshot-manifest", EBADMSG, "shm/" INDEX " has an invalid name");
+    if (text_equal(path, ".")) /* it exists, and is listed for its attributes */
+        return 0;
     if (*link)
         return load_link(to, path, link, error);
     return create_shared_memory_entry(saved, to, path, entry, error);

@@ -16,10 +16,11 @@ static bool is_security_label(const char *name)
     return text_starts_with(name, "security.") && !text_equal(name, "security.capability");
 }
 
-int xattrs_read(int fd, int maximum, json_t *entry)
+int xattrs_read(int directory, const char *file, int maximum, json_t *entry)
 {
+    CLEANUP(free_ptr) char *path = text_format("/proc/self/fd/%d/%s", directory, file);
     char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
-    ssize_t length = flistxattr(fd, names, sizeof names);
+    ssize_t length = llistxattr(path, names, sizeof names);
     int bytes = 0;
 
     if (length < 0)
@@ -30,7 +31,7 @@ int xattrs_read(int fd, int maximum, json_t *entry)
 
         if (is_security_label(name))
             continue;
-        size = fgetxattr(fd, name, value, sizeof value);
+        size = lgetxattr(path, name, value, sizeof value);
         if (size < 0)
             return -errno;
         if (bytes == 0)

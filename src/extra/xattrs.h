@@ -4,10 +4,11 @@
 
 #include <jansson.h>
 
-/* Adds the attributes of an open file to `entry`, if it has any: "xattrs": {NAME: VALUE}, both in
- * hexadecimal digits. Omits labels of security modules, which belong to the machine. Returns the
- * number of bytes of all names and values, or a negative errno; -E2BIG: more than `maximum`. */
-int xattrs_read(int fd, int maximum, json_t *entry);
+/* Adds the attributes of a file in `directory` to `entry`, if it has any: "xattrs": {NAME: VALUE},
+ * both in hexadecimal digits. Omits labels of security modules, which belong to the machine.
+ * Returns the number of bytes of all names and values, or a negative errno; -E2BIG: more than
+ * `maximum`. */
+int xattrs_read(int directory, const char *file, int maximum, json_t *entry);
 
 /* Sets the attributes that `entry` has. Returns 0 or a negative errno; -EBADMSG: they are invalid.
  */
