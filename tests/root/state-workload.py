@@ -541,6 +541,29 @@ def protection_keys_beside_code(directory):
     return protection_keys(directory)
 
 
+def protection_keys_before_code(directory):
+    observe = protection_keys(directory)
+    call(libc.syscall, PKEY_ALLOC, 0, 0)
+    new_page(mmap.PROT_EXEC)
+    return observe
+
+
+def unreadable_code(_):
+    page, pipe = new_page(), os.pipe()
+    ctypes.memset(page, 7, PAGE)
+    call(libc.syscall, PKEY_MPROTECT, page, PAGE, mmap.PROT_EXEC, call(libc.syscall, PKEY_ALLOC, 0, 0))
+    return lambda: works(libc.write, pipe[1], page, 1)
+
+
+def unreadable_seal(_):
+    call(libc.syscall, MSEAL, new_page(0), PAGE, 0)
+
+
+def attribute_of_link(_):
+    os.symlink("nothing", "/dev/shm/link")
+    call(libc.lsetxattr, b"/dev/shm/link", b"trusted.a", b"", 0, 0)
+
+
 def unreadable_key(directory):
     return protection_keys(directory, rights=1)
 
@@ -557,10 +580,11 @@ def time_slice(_):
 
 
 def extended_attributes(_):
-    paths = ["/dev/shm/folder", "/dev/shm/folder/file"]
+    paths = ["/dev/shm/folder", "/dev/shm/folder/file", "/dev/shm/fifo", "/dev/shm"]
     os.mkdir(paths[0])
     os.mknod(paths[1])
-    for path, value in zip(paths, (b"", b"\0\xff" * 500)):
+    os.mkfifo(paths[2])
+    for path, value in zip(paths, (b"", b"\0\xff" * 500, b"a", b"b")):
         call(libc.setxattr, path.encode(), b"trusted.\xff", value, len(value), 0)
     return lambda: [os.getxattr(path, b"trusted.\xff") for path in paths]
 
@@ -655,6 +679,12 @@ def unread_error(_):
     HELD[0].connect(("127.0.0.1", 9))
     HELD[0].send(b"x")
     select.select(HELD, [], [])
+
+
+def unread_empty(_):
+    HELD.append(socket.socket(type=socket.SOCK_DGRAM))
+    HELD[0].bind(("127.0.0.1", 0))
+    HELD[0].sendto(b"", HELD[0].getsockname())
 
 
 def unread_urgent(_):

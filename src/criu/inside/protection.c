@@ -34,7 +34,38 @@ static struct {
     bool saving;
     int proc, images, file;
     struct records records; /* when restoring */
+    uint32_t code_keys; /* when saving: mask of the keys of execute-only mappings of this process */
 } protection = {.proc = -1, .images = -1, .file = -1};
+
+/*
+ * For its first execute-only mapping, a process gets the lowest free key, for good. CRIU creates
+ * the mappings before the program has its keys back, so that would be one of the program's. But
+ * children inherit the kernel's choice. So CRIU itself creates such a mapping, while all keys below
+ * a suitable one are taken: the former key, or else the highest that no process uses.
+ */
+static void choose_code_key(void)
+{
+    const struct protection_record *records = protection.records.data;
+    uint32_t former = 0, unused = (1U << KEY_COUNT) - 2;
+    int key;
+
+    for (size_t i = 0; i < protection.records.count; i++) {
+        uint32_t bit = 1U << records[i].value % KEY_COUNT;
+
+        if (records[i].kind == PROTECTION_CODE)
+            former |= bit;
+        else if (records[i].kind != PROTECTION_SEALED)
+            unused &= records[i].kind == PROTECTION_KEYS ? ~records[i].value : ~bit;
+    }
+    if (!former || !unused)
+        return;
+    key = 31 - __builtin_clz(former & unused ? former & unused : unused);
+    for (int i = 1; i < key; i++)
+        (void)pkey_alloc(0, 0);
+    (void)munmap(mmap(NULL, PAGE, PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0), PAGE);
+    for (int i = 1; i < key; i++)
+        (void)pkey_free(i);
+}
 
 void protection_begin(int images)
 {
@@ -49,6 +80,17 @@ void protection_begin(int images)
     protection.proc = fd_move_up(open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC));
     if (protection.proc < 0)
         _exit(INSIDE_FAILED);
+    choose_code_key();
+}
+
+/* CRIU makes private memory readable with mprotect(2), and protects it again afterwards. A seal
+ * forbids that, and execute-only memory would lose the program's key, also in the source. */
+static int refuse_protection(pid_t pid, const char *what)
+{
+    if (print_on_level)
+        print_on_level(1, "Error (stasis): process %d has unreadable memory with %s\n", (int)pid,
+                       what);
+    return -EOPNOTSUPP;
 }
 
 static int save_protection(pid_t thread, enum protection_kind kind, struct protection_record record)
@@ -88,6 +130,7 @@ static int save_protected_mappings(pid_t pid, char *text, size_t length)
     struct protection_record mapping = {0};
     int r = 0;
 
+    protection.code_keys = 0;
     for (char *line = text, *end;
          r == 0 && (end = memchr(line, '\n', length - (size_t)(line - text))); line = end + 1) {
         *end = 0;
@@ -96,9 +139,13 @@ static int save_protected_mappings(pid_t pid, char *text, size_t length)
             mapping.value = (uint32_t)strtoul(line + strlen(KEY_FIELD), NULL, 10);
         if (mapping.length == 0 || strncmp(line, FLAGS_FIELD, strlen(FLAGS_FIELD)) != 0)
             continue;
-        /* The kernel itself chooses a key for memory that may only be executed. */
-        if (mapping.value != 0 && mapping.access != PROT_EXEC)
-            r = save_protection(pid, PROTECTION_KEYED, mapping);
+        if (strstr(line, " sl") && !strstr(line, " ms") && !(mapping.access & PROT_READ))
+            return refuse_protection(pid, "a seal");
+        if (mapping.access == PROT_EXEC)
+            protection.code_keys |= 1U << mapping.value % KEY_COUNT;
+        if (mapping.value != 0)
+            r = save_protection(
+                pid, mapping.access == PROT_EXEC ? PROTECTION_CODE : PROTECTION_KEYED, mapping);
         if (r == 0 && strstr(line, " sl"))
             r = save_protection(pid, PROTECTION_SEALED, mapping);
     }
@@ -122,7 +169,7 @@ int protection_save_mappings(int directory, int smaps)
     size_t length = 0;
     char *text;
     pid_t pid;
-    int copy;
+    int copy, r;
 
     if (!protection.saving || smaps < 0)
         return smaps;
@@ -132,8 +179,10 @@ int protection_save_mappings(int directory, int smaps)
     text = fd_read_all(smaps, &length);
     (void)close(smaps);
     copy = text ? fd_of_text("smaps", text, length) : -1;
-    if (copy >= 0 && save_protected_mappings(pid, text, length) < 0) {
+    r = copy < 0 ? 0 : save_protected_mappings(pid, text, length);
+    if (r < 0) {
         (void)close(copy);
+        errno = -r;
         copy = -1;
     }
     free(text);
@@ -159,6 +208,8 @@ int protection_save_keys(struct tracee *tracee, unsigned long page)
             0)
             record.value |= 1U << key;
     }
+    if (record.value & protection.code_keys)
+        return refuse_protection(tracee->thread, "a protection key");
     return record.value ? save_protection(tracee->thread, PROTECTION_KEYS, record) : 0;
 }
 

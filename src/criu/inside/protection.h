@@ -19,6 +19,7 @@ enum protection_kind {
     PROTECTION_KEYS = 1, /* `value`: the mask of the keys that the process has allocated */
     PROTECTION_KEYED,    /* a mapping with the key `value` */
     PROTECTION_SEALED,   /* a sealed mapping */
+    PROTECTION_CODE, /* an execute-only mapping, for which the kernel has chosen the key `value` */
 };
 
 struct protection_record {
