@@ -20,7 +20,7 @@
 #include "image/direct-reader.h"
 #include "image/manifest.h"
 
-enum { CHECK_BYTES = 64 * 1024, DISK_THREADS = 8 };
+enum { CHECK_BYTES = 64 * 1024, STEP_BYTES = 256 * 1024, DISK_THREADS = 8 };
 
 struct bulk {
     const struct manifest *manifest;
@@ -235,6 +235,39 @@ int bulk_decode_extent(const struct extent *extent, const void *blocks, void *bu
     return 0;
 }
 
+/* Reads an extent in steps, and adds each to the checksum while it is in the processor's cache. If
+ * the buffer is smaller than the extent, each step overwrites the previous one. */
+static int read_and_check(const struct bulk *bulk, const struct extent *extent, char *buffer,
+                          size_t size, struct error *error)
+{
+    const struct hash_operations *hash = hash_best();
+    size_t step = size < STEP_BYTES ? size : STEP_BYTES;
+    struct digest digest;
+    void *state;
+    int r = 0;
+
+    state = hash->begin();
+    if (!state)
+        return error_set(error, "out-of-memory", ENOMEM, "No memory for a checksum");
+    for (uint64_t done = 0; r == 0 && done < extent_padded(extent);) {
+        uint64_t left = extent_padded(extent) - done;
+        size_t length = left < step ? (size_t)left : step;
+        char *part = size < extent_padded(extent) ? buffer : buffer + done;
+
+        r = read_stored(bulk, extent, done, part, length, error);
+        if (r == 0)
+            hash->update(state, part, length);
+        done += length;
+    }
+    hash->end(state, digest.bytes);
+    if (r < 0)
+        return r;
+    if (!digest_equal(&digest, &extent->digest))
+        return report_extent_error(extent, "snapshot-damaged", 0, "does not match its checksum",
+                                   error);
+    return 0;
+}
+
 /* `direct`: the result of bulk_direct_shard(). */
 static int read_and_decode(const struct bulk *bulk, const struct extent *extent, int direct,
                            void *buffer, const void **ret_data, struct error *error)
@@ -244,6 +277,12 @@ static int read_and_decode(const struct bulk *bulk, const struct extent *extent,
     void *blocks;
     int r = 0;
 
+    if (extent->form == EXTENT_PLAIN && direct < 0 && !bulk->source) {
+        r = read_and_check(bulk, extent, buffer, length, error);
+        if (r == 0)
+            *ret_data = buffer;
+        return r;
+    }
     if (extent->form != EXTENT_PLAIN)
         packed = aligned_alloc(EXTENT_ALIGNMENT, length);
     blocks = extent->form == EXTENT_PLAIN ? buffer : packed;
@@ -297,33 +336,10 @@ int bulk_view_extent(const struct bulk *bulk, const struct extent *extent, int d
 
 int bulk_check_extent(const struct bulk *bulk, const struct extent *extent, struct error *error)
 {
-    const struct hash_operations *hash = hash_best();
     char buffer[CHECK_BYTES];
-    struct digest digest;
-    void *state;
-    int r = 0;
 
-    if (extent->form == EXTENT_ZERO)
-        return 0;
-    state = hash->begin();
-    if (!state)
-        return error_set(error, "out-of-memory", ENOMEM, "No memory for a checksum");
-    for (uint64_t done = 0; r == 0 && done < extent_padded(extent);) {
-        uint64_t left = extent_padded(extent) - done;
-        size_t length = left < sizeof buffer ? (size_t)left : sizeof buffer;
-
-        r = read_stored(bulk, extent, done, buffer, length, error);
-        if (r == 0)
-            hash->update(state, buffer, length);
-        done += length;
-    }
-    hash->end(state, digest.bytes);
-    if (r < 0)
-        return r;
-    if (!digest_equal(&digest, &extent->digest))
-        return report_extent_error(extent, "snapshot-damaged", 0, "does not match its checksum",
-                                   error);
-    return 0;
+    return extent->form == EXTENT_ZERO ? 0
+                                       : read_and_check(bulk, extent, buffer, sizeof buffer, error);
 }
 
 void bulk_free(struct bulk *bulk)
