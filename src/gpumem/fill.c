@@ -9,7 +9,7 @@
 
 enum {
     BUFFER = 2 << 20, /* size of the extents of device memory in a snapshot */
-    BUFFERS = 4,      /* for each thread */
+    BUFFERS = 2,      /* for each thread; four were slower on an H200 */
     SLICE_EXTENTS = 16,
 };
 
