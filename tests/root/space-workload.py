@@ -43,6 +43,7 @@ def alone():
 
 def zeros():
     """Memory that was used and holds nothing."""
+    alone()  # the estimate is from samples, and too coarse for the few megabytes of Python itself
     HELD.append(private(bytes(STEP)))
 
 
