@@ -17,6 +17,7 @@
 #include "capture/preflight/inspection.h"
 #include "extra/attributes.h"
 #include "proc/parse.h"
+#include "proc/thread-id.h"
 
 /* ---- resources that processes share; kcmp(2) gives an order by which to sort them ---- */
 
@@ -96,7 +97,7 @@ static void check_eventfd(struct inspection *inspection, const struct inspected 
 
 static int copy_inspected_descriptor(pid_t pid, int fd)
 {
-    CLEANUP(close_fd) int process = (int)syscall(SYS_pidfd_open, pid, 0);
+    CLEANUP(close_fd) int process = pidfd_of(pid);
 
     return process < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, process, fd, 0);
 }
@@ -116,9 +117,8 @@ static void check_directory_watch(struct inspection *inspection, const struct in
 
 /* CRIU connects unix sockets again before the processes have their users. That matters to a server
  * whose client is another user. */
-static bool has_peer_of_other_user(const struct process *process, int fd)
+static bool has_peer_of_other_user(const struct process *process, int copy)
 {
-    CLEANUP(close_fd) int copy = copy_inspected_descriptor(process->pid, fd);
     struct ucred peer = {0};
     socklen_t length = sizeof peer;
 
@@ -127,9 +127,8 @@ static bool has_peer_of_other_user(const struct process *process, int fd)
 }
 
 /* Returns whether messages with the ids of their sender wait in a unix socket. */
-static bool has_credentials_waiting(pid_t pid, int fd)
+static bool has_credentials_waiting(int copy)
 {
-    CLEANUP(close_fd) int copy = copy_inspected_descriptor(pid, fd);
     int on = 0, waiting = 0;
     socklen_t length = sizeof on;
 
@@ -158,17 +157,21 @@ static void check_unix(struct inspection *inspection, const struct inspected *in
                        const struct descriptor *descriptor)
 {
     const struct socket_entry *entry = socket_table_find(&inspection->sockets, descriptor->inode);
+    CLEANUP(close_fd) int copy = -1;
 
     if (!entry || entry->family != AF_UNIX)
         return;
-    if (entry->state == SOCKET_LISTENING)
+    if (entry->state == SOCKET_LISTENING) {
         check_waiting_clients(inspection, inspected, descriptor->fd, entry);
-    else if (has_credentials_waiting(inspected->process->pid, descriptor->fd))
+        return;
+    }
+    copy = copy_inspected_descriptor(inspected->process->pid, descriptor->fd);
+    if (has_credentials_waiting(copy))
         finding_add(inspection, "unix-credentials", PREFLIGHT_REFUSE, inspected->process, NULL,
                     "descriptor %d is a unix socket in which messages wait together with the ids "
                     "of their sender",
                     descriptor->fd);
-    else if (has_peer_of_other_user(inspected->process, descriptor->fd))
+    else if (has_peer_of_other_user(inspected->process, copy))
         finding_add(inspection, "unix-peer-user", PREFLIGHT_WARN, inspected->process, NULL,
                     "descriptor %d is connected to another user, whom a copy may see as root",
                     descriptor->fd);
