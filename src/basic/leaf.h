@@ -36,5 +36,5 @@ void leaf_done(struct leaf *leaf);
 
 /* Like leaf_done(), for a child that may be waiting for a disk, which SIGKILL does not interrupt.
  * If it does not end at once, it is not reaped. Such a child has to close the descriptors that it
- * has inherited (fd_close_others()), or whoever waits for their end would wait for the disk. */
+ * has inherited (fd_close_others()), or they stay open until the disk responds. */
 void leaf_abandon(struct leaf *leaf);

@@ -33,7 +33,7 @@ static void check_control_groups(struct inspection *inspection)
             finding_add(inspection, "cgroup-lost", PREFLIGHT_WARN, inspected->process, NULL,
                         "it has its own control group, which a copy will not have");
     }
-    /* A container or a service gets its limits from whoever starts it again. */
+    /* The container runtime or systemd sets the limits again for a container or a service. */
     if (!inspection->request->contained && !inspection->request->service)
         limit = cgroup_find_limit(root->process->pid);
     if (limit)
