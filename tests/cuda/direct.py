@@ -406,6 +406,24 @@ def memory_that_returns_at_the_second_attempt(place):
 
 
 @fake_only
+def stacks_that_do_not_fit_for_a_while(place):
+    """The program waits for them. Stacks that can't be freed don't prevent a checkpoint."""
+    source = odd(place, "quiet")
+    running = source.start("checkpoint", source.name, "--leave-running",
+                           fault="capture-device-memory-saved:stop")
+    wait_until(lambda: stopped(running.pid), "the end of the copy")
+    place.machine("fail limit 2")
+    os.kill(running.pid, signal.SIGCONT)
+    done = source.end(running)
+    place.machine()
+    check(done.status != 0 and "cuCtxSetLimit" in done.errors, str(done))
+    source.settled()
+    source.verify()
+    place.machine("fail limit 999")
+    saved_twice(source)
+
+
+@fake_only
 def capture_onto_a_full_disk(place):
     store = place.folder / "small"
     store.mkdir()

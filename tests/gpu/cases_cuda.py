@@ -355,7 +355,8 @@ def case_two_process(case, env):
 
 def two_processes(case, env, kind, port):
     tool, name = Snapshotctl(case, env.snapshotctl, env.work / "two"), f"two-{kind}"
-    parent = tool.run(name, env.program("pattern"), "--port", port, "--mib", 512, "--child", kind)
+    parent = tool.run(name, env.program("pattern"), "--port", port, "--mib", 512, "--child", kind,
+                      "--levels", 8)
     case.wait_for_start(parent, lambda: udp_is_bound(port) and udp_is_bound(port + 1), 60)
     tree = process_tree(parent.pid)
     case.check(f"{kind}: two processes on the GPU", len(gpu_pids() & set(tree)) >= 2, tree)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * pattern [--port P] [--mib M] [--seed S] [--child fork|exec]
+ * pattern [--port P] [--mib M] [--seed S] [--child fork|exec] [--levels N]
  *
  * Holds M MiB of device memory in blocks of several sizes, filled with a pattern
  * that depends on seed and generation, a block of zeros, pinned host memory, a
@@ -10,7 +10,7 @@
  *   bump     the graph runs: next generation, all blocks written anew
  *   spin MS  a kernel that keeps the GPU busy that long, answered at once
  * With --child a second process of the same kind serves port P + 1: forked before
- * CUDA is there, or started by exec.
+ * CUDA is there, or started by exec. With --levels (up to 31), the graph recurses on a larger stack.
  */
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -31,6 +31,7 @@ struct options {
     size_t mib;
     uint64_t seed;
     const char *child;
+    int levels;
 };
 
 struct block {
@@ -46,6 +47,7 @@ struct state {
     uint64_t *generation; // in device memory, advanced by the graph
     uint64_t expected;    // the same number, kept in CPU memory
     uint64_t seed;
+    int levels; // of recursion in the graph
     cudaStream_t stream;
     cudaEvent_t event;
     cudaGraphExec_t graph;
@@ -70,9 +72,18 @@ __host__ __device__ static uint64_t word_at(uint64_t seed, uint64_t generation, 
     return x ^ (x >> 31);
 }
 
-__global__ void advance(uint64_t *generation)
+// Returns 1. It needs over 2 KiB of stack for 8 levels, which the driver can't know in advance.
+__device__ __noinline__ static uint64_t recurse(int levels)
 {
-    *generation += 1;
+    volatile uint64_t frame[32];
+
+    frame[levels] = 1;
+    return levels == 0 ? 1 : recurse(levels - 1) * frame[levels];
+}
+
+__global__ void advance(uint64_t *generation, int levels)
+{
+    *generation += recurse(levels);
 }
 
 __global__ void fill(uint64_t *data, size_t words, uint64_t seed, const uint64_t *generation)
@@ -124,7 +135,7 @@ static void graph_make(struct state *state)
     cudaGraph_t graph;
 
     must(cudaStreamBeginCapture(state->stream, cudaStreamCaptureModeGlobal), "begin capture");
-    advance<<<1, 1, 0, state->stream>>>(state->generation);
+    advance<<<1, 1, 0, state->stream>>>(state->generation, state->levels);
     for (size_t i = 0; i < BLOCKS; i++) {
         const struct block *block = &state->blocks[i];
 
@@ -151,6 +162,9 @@ static void state_make(struct state *state, const struct options *options)
     size_t left = options->mib << 20;
 
     state->seed = options->seed;
+    state->levels = options->levels;
+    if (state->levels > 0)
+        must(cudaDeviceSetLimit(cudaLimitStackSize, 512 * state->levels), "set the stack size");
     must(cudaStreamCreateWithFlags(&state->stream, cudaStreamNonBlocking), "create stream");
     must(cudaEventCreate(&state->event), "create event");
     must(cudaMalloc(&state->mismatches, sizeof(*state->mismatches)), "allocate");
@@ -303,7 +317,7 @@ static void child_start(struct options *options)
 
 static struct options options_from(int argc, char **argv)
 {
-    struct options options = {10010, 256, 1, NULL};
+    struct options options = {10010, 256, 1, NULL, 0};
 
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--port") == 0)
@@ -312,6 +326,8 @@ static struct options options_from(int argc, char **argv)
             options.mib = strtoull(argv[i + 1], NULL, 10);
         else if (strcmp(argv[i], "--seed") == 0)
             options.seed = strtoull(argv[i + 1], NULL, 10);
+        else if (strcmp(argv[i], "--levels") == 0)
+            options.levels = atoi(argv[i + 1]);
         else if (strcmp(argv[i], "--child") == 0)
             options.child = argv[i + 1];
         else {

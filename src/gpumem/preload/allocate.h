@@ -30,6 +30,9 @@ stasis_cu_result allocate_unmap(struct memory_mapping *mapping);
 /* Waits for all work of a context. It may use memory that is about to be unmapped. */
 stasis_cu_result allocate_await_work(stasis_cu_context context);
 
+/* Whether a stream is being captured into a graph. */
+bool allocate_captures_running(void);
+
 /* Whether any memory is mapped that this library knows. */
 bool allocate_has_any(void);
 
