@@ -74,6 +74,8 @@ int gpus_open(struct gpus *ret_gpus, struct error *error)
 
     raise_descriptor_limit();
     (void)unsetenv("CUDA_VISIBLE_DEVICES"); /* it would hide GPUs that the other processes use */
+    /* With one hardware queue instead of eight, the driver creates a context in half the time. */
+    (void)setenv("CUDA_DEVICE_MAX_CONNECTIONS", "1", 1);
     r = cuda_driver_open(&gpus.driver, error);
     if (r == 0)
         r = cuda_driver_initialize(&gpus.driver, error);

@@ -294,13 +294,7 @@ static int load_memory(void *context, const struct progress *progress, struct er
 {
     struct device_load *load = context;
     unsigned threads = bulk_threads(load->bulk);
-    int r;
-
-    /* With one hardware queue instead of eight, the driver creates a context in half the time. A
-     * restore waits for that. A checkpoint does not: its source stops only when the context is
-     * ready, and then the kernels that find zeros work beside the copies. */
-    (void)setenv("CUDA_DEVICE_MAX_CONNECTIONS", "1", 1);
-    r = gpus_open(&load->gpus, error);
+    int r = gpus_open(&load->gpus, error);
 
     close_fd(&load->near);
     load->fill = (struct device_fill){.gpus = &load->gpus,
