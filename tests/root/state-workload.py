@@ -4,28 +4,22 @@
 
 Each sets something up, prints "ready", and on SIGUSR1 checks it and prints "ok N", or what is wrong.
 """
-import contextlib
 import ctypes
 import fcntl
-import itertools
 import mmap
 import os
 import queue
 import select
 import signal
-import socket
 import struct
 import subprocess
 import sys
 import threading
 import time
 
-libc = ctypes.CDLL(None, use_errno=True)
-HELD = []  # what has to stay open
-
-
-class Unavailable(Exception):
-    """This machine lacks what the kind is about."""
+sys.dont_write_bytecode = True
+import state_sockets  # noqa: E402
+from state_calls import KEPT, Unavailable, call, libc, works  # noqa: E402
 
 
 def mount(*arguments):
@@ -66,13 +60,6 @@ NO_NEW_PRIVILEGES, CREATE_RULESET, RESTRICT_SELF = 38, 444, 446
 FILES, NETWORK = 0, 1  # the words of a Landlock ruleset
 
 
-def call(function, *arguments):
-    result = function(*[ctypes.c_long(a) if isinstance(a, int) else a for a in arguments])
-    if result < 0:
-        raise Unavailable(f"{arguments}: {os.strerror(ctypes.get_errno())}")
-    return result
-
-
 def clock_limit():
     value = ctypes.c_int()
     libc.prctl(25, ctypes.byref(value), 0, 0, 0)
@@ -86,16 +73,16 @@ def limits():
 
 def limit_memory(_):
     call(libc.prctl, MDWE, 1, 0, 0, 0)
-    HELD.append(limits())
+    KEPT.append(limits())
 
 
 def check_limits(_):
-    assert limits() == HELD[0], (limits(), HELD[0])
+    assert limits() == KEPT[0], (limits(), KEPT[0])
 
 
 def limit_memory_not_children(_):
     call(libc.prctl, MDWE, 3, 0, 0, 0)
-    HELD.append(limits())
+    KEPT.append(limits())
 
 
 def limit_processor(_):
@@ -104,7 +91,7 @@ def limit_processor(_):
     except Unavailable:
         pass
     call(libc.prctl, BROKEN_MEMORY, 1, 1, 0, 0)
-    HELD.append(limits())
+    KEPT.append(limits())
 
 
 def clock_in_child(_):
@@ -114,19 +101,19 @@ def clock_in_child(_):
         libc.prctl(CLOCK, CLOCK_DENIED, 0, 0, 0)
         while os.read(asked[0], 1):
             os.write(answer[1], bytes([clock_limit()]))
-    HELD.extend([asked[1], answer[0]])
+    KEPT.extend([asked[1], answer[0]])
     check_clock_in_child(_)
 
 
 def check_clock_in_child(_):
-    os.write(HELD[0], b"?")
-    assert os.read(HELD[1], 1)[0] == CLOCK_DENIED
+    os.write(KEPT[0], b"?")
+    assert os.read(KEPT[1], 1)[0] == CLOCK_DENIED
     assert clock_limit() == 1
 
 
 def dispatch(_):
-    HELD.append(ctypes.c_byte(0))  # which lets all calls through
-    call(libc.prctl, 59, 1, 0, 0, ctypes.byref(HELD[0]))
+    KEPT.append(ctypes.c_byte(0))  # which lets all calls through
+    call(libc.prctl, 59, 1, 0, 0, ctypes.byref(KEPT[0]))
 
 
 def restrict(word):
@@ -214,11 +201,11 @@ def process_requests(_):
     for name, value in (("coredump_filter", "0x7f"), ("autogroup", "5")):
         with open("/proc/self/" + name, "w", encoding="ascii") as file:
             file.write(value)
-    HELD.append(requests())
+    KEPT.append(requests())
 
 
 def check_process_requests(_):
-    assert requests() == HELD[0], (requests(), HELD[0])
+    assert requests() == KEPT[0], (requests(), KEPT[0])
 
 
 def lock_on_fault(_):
@@ -245,105 +232,13 @@ def many_threads(_):
 
     for _ in range(60):
         threading.Thread(target=work, daemon=True).start()
-    HELD.extend([asked[1], answer[0]])
+    KEPT.extend([asked[1], answer[0]])
 
 
 def check_many_threads(_):
     for _ in range(300):
-        os.write(HELD[0], b"?")
-        assert os.read(HELD[1], 1)[0] == 1
-
-
-# ---- sockets ----
-
-# (level, option, value) of listening and connected TCP sockets, UDP sockets, and others
-TCP = [(1, 35, 1), (1, 40, 1), (1, 47, 100000), (6, 7, 3), (6, 8, 33), (6, 9, 7), (6, 18, 12345),
-       (6, 25, 4242), (6, 27, 1), (6, 36, 1)]
-LISTENING = [(6, 2, 1000), (6, 23, 16)]
-UDP = [(1, 29, 1), (1, 37, 16 + 8), (1, 60, 1), (17, 103, 500), (17, 104, 1)]
-INTERNET = [(0, 10, 2), (0, 11, 1), (0, 12, 1), (0, 13, 1), (0, 19, 1), (0, 24, 1)]
-INTERNET_6 = [(41, 16, 33), (41, 23, 2), (41, 25, 1), (41, 51, 1), (41, 62, 1), (41, 66, 1),
-              (41, 67, 8)]
-MULTICAST = [(0, 33, 9), (0, 34, 0), (0, 49, 0)]
-MULTICAST_6 = [(41, 17, 1), (41, 18, 7), (41, 19, 0)]
-PAIR = [(1, 42, 3), (1, 76, 1)]
-NETLINK = [(270, 5, 1), (270, 10, 1), (270, 11, 1)]
-
-
-def set_options(one, *groups):
-    for level, option, value in [entry for group in groups for entry in group]:
-        before = one.getsockopt(level, option, 16)
-        one.setsockopt(level, option, value)
-        assert before != one.getsockopt(level, option, 16), (level, option)
-        HELD.append((one, level, option, one.getsockopt(level, option, 16)))
-
-
-def socket_options(_):
-    for family, address, more in ((socket.AF_INET, "127.0.0.1", []),
-                                  (socket.AF_INET6, "::1", INTERNET_6)):
-        server = socket.create_server((address, 0), family=family)
-        client = socket.create_connection(server.getsockname()[:2])
-        accepted = server.accept()[0]
-        datagrams = socket.socket(family, socket.SOCK_DGRAM)
-        datagrams.bind((address, 0))
-        set_options(server, TCP, LISTENING, INTERNET, more)
-        set_options(client, TCP, INTERNET, more)
-        set_options(accepted, INTERNET, more)
-        set_options(datagrams, UDP, INTERNET, more, MULTICAST_6 if more else MULTICAST)
-    pair = socket.socketpair()
-    HELD.append((pair[0], 1, 3, pair[0].getsockopt(1, 3, 16)))
-    set_options(pair[1], PAIR)
-    set_options(socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0), NETLINK)
-
-
-def check_socket_options(_):
-    lost = [(one, level, option) for one, level, option, value in HELD
-            if one.getsockopt(level, option, 16) != value]
-    assert not lost, lost
-
-
-GROUP = struct.pack("=4s4si", socket.inet_aton("239.7.7.7"), bytes(4), 1)
-GROUP_6 = socket.inet_pton(socket.AF_INET6, "ff02::7:7") + struct.pack("=i", 1)
-
-
-def multicast(_):
-    """One socket that has joined a group, one that has not, and one of IPv6."""
-    for _ in range(2):
-        HELD.append(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-        HELD[-1].bind(("", 0))
-        HELD[-1].setsockopt(0, 49, 0)  # nothing but its own groups
-    HELD[0].setsockopt(0, 35, GROUP)
-    HELD.append(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM))
-    HELD[2].setsockopt(41, 20, GROUP_6)
-    check_multicast(_)
-
-
-def hears(receiver, seconds):
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
-        sender.setsockopt(0, 32, struct.pack("=4s4si", bytes(4), bytes(4), 1))
-        sender.sendto(b"!", ("239.7.7.7", receiver.getsockname()[1]))
-    return bool(select.select([receiver], [], [], seconds)[0]) and receiver.recv(9) == b"!"
-
-
-def check_multicast(_):
-    assert hears(HELD[0], 20)
-    assert not hears(HELD[1], 0.2)
-    HELD[2].setsockopt(41, 21, GROUP_6)  # only a member can leave
-    HELD[2].setsockopt(41, 20, GROUP_6)
-
-
-def multicast_source(_):
-    HELD.append(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-    HELD[0].setsockopt(0, 39, socket.inet_aton("232.7.7.7") + socket.inet_aton("127.0.0.1") * 2)
-
-
-def kernel_tls(_):
-    server = socket.create_server(("127.0.0.1", 0))
-    HELD.extend([socket.create_connection(server.getsockname()), server.accept()])
-    try:
-        HELD[0].setsockopt(6, 31, b"tls")
-    except OSError as error:
-        raise Unavailable(f"TLS of the kernel: {error}") from None
+        os.write(KEPT[0], b"?")
+        assert os.read(KEPT[1], 1)[0] == 1
 
 
 # ---- what waits to be read ----
@@ -353,15 +248,9 @@ def write_lease(directory):
 
 
 def unread_events(directory):
-    HELD.append(call(libc.syscall, 294, 0))
-    call(libc.inotify_add_watch, HELD[0], ctypes.c_char_p(directory.encode()), 0x100)
+    KEPT.append(call(libc.syscall, 294, 0))
+    call(libc.inotify_add_watch, KEPT[0], ctypes.c_char_p(directory.encode()), 0x100)
     os.close(os.open(directory + "/new", os.O_CREAT))
-
-
-def unread_datagram(_):
-    HELD.append(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-    HELD[0].bind(("127.0.0.1", 0))
-    HELD[0].sendto(b"!", HELD[0].getsockname())
 
 
 # ---- FIFOs ----
@@ -376,38 +265,38 @@ def fifo_quiet(directory):
     """One that blocks, one that doesn't; no writer has come."""
     for name in ("one", "two"):
         os.mkfifo(f"{directory}/{name}")
-        HELD.append(os.open(f"{directory}/{name}", os.O_RDONLY | os.O_NONBLOCK))
-    os.set_blocking(HELD[1], True)
+        KEPT.append(os.open(f"{directory}/{name}", os.O_RDONLY | os.O_NONBLOCK))
+    os.set_blocking(KEPT[1], True)
 
 
 def check_fifo_quiet(directory):
-    assert [state_of(reader) for reader in HELD] == [[], []], [state_of(r) for r in HELD]
-    assert [os.get_blocking(reader) for reader in HELD] == [False, True]
+    assert [state_of(reader) for reader in KEPT] == [[], []], [state_of(r) for r in KEPT]
+    assert [os.get_blocking(reader) for reader in KEPT] == [False, True]
     # A writer is still noticed, when it comes and when it goes.
     new = os.open(f"{directory}/one", os.O_RDONLY | os.O_NONBLOCK)
     writer = os.open(f"{directory}/one", os.O_WRONLY)
     os.write(writer, b"!")
-    assert state_of(HELD[0]) == [select.POLLIN] and os.read(HELD[0], 9) == b"!"
+    assert state_of(KEPT[0]) == [select.POLLIN] and os.read(KEPT[0], 9) == b"!"
     os.close(writer)
-    assert state_of(HELD[0]) == [select.POLLHUP]
-    os.close(HELD[0])
+    assert state_of(KEPT[0]) == [select.POLLHUP]
+    os.close(KEPT[0])
     os.close(new)
-    HELD[0] = os.open(f"{directory}/one", os.O_RDONLY | os.O_NONBLOCK)
+    KEPT[0] = os.open(f"{directory}/one", os.O_RDONLY | os.O_NONBLOCK)
 
 
 def fifo_left(directory):
     """A writer has come and gone; from another it has data."""
     for name, data in (("one", b""), ("two", b"data")):
         os.mkfifo(f"{directory}/{name}")
-        HELD.append(os.open(f"{directory}/{name}", os.O_RDONLY | os.O_NONBLOCK))
+        KEPT.append(os.open(f"{directory}/{name}", os.O_RDONLY | os.O_NONBLOCK))
         writer = os.open(f"{directory}/{name}", os.O_WRONLY)
         os.write(writer, data)
         os.close(writer)
 
 
 def check_fifo_left(_):
-    assert state_of(HELD[0]) == [select.POLLHUP]
-    assert state_of(HELD[1]) == [select.POLLHUP | select.POLLIN]
+    assert state_of(KEPT[0]) == [select.POLLHUP]
+    assert state_of(KEPT[1]) == [select.POLLHUP | select.POLLIN]
 
 
 # ---- what an IPC namespace has ----
@@ -422,12 +311,12 @@ def message_queue(_):
 
 def attach():
     libc.shmat.restype = ctypes.c_void_p
-    return libc.shmat(HELD[0], None, 0)
+    return libc.shmat(KEPT[0], None, 0)
 
 
 def system_v(_):
     """Nobody is attached to the segment."""
-    HELD.append(libc.shmget(0, 4096, 0o1600))
+    KEPT.append(libc.shmget(0, 4096, 0o1600))
     address = attach()
     ctypes.memmove(address, b"kept", 5)
     libc.shmdt(ctypes.c_void_p(address))
@@ -445,14 +334,14 @@ def high_ids(_):
         last = int(file.read()) - 2
     with open("/proc/sys/kernel/ns_last_pid", "w", encoding="ascii") as file:
         file.write(str(last))
-    HELD.append(subprocess.Popen(["sleep", "1000"]))
+    KEPT.append(subprocess.Popen(["sleep", "1000"]))
     threading.Thread(target=signal.pause, daemon=True).start()
-    if HELD[0].pid != last + 1:
-        raise Unavailable(f"the child has the id {HELD[0].pid}")
+    if KEPT[0].pid != last + 1:
+        raise Unavailable(f"the child has the id {KEPT[0].pid}")
 
 
 def check_high_ids(_):
-    assert HELD[0].poll() is None and threading.active_count() == 2
+    assert KEPT[0].poll() is None and threading.active_count() == 2
 
 
 def forked(function):
@@ -472,7 +361,7 @@ def adopted_daemon(_):
     ready = os.pipe()
 
     def be_daemon():
-        while os.getppid() != HELD[0]:
+        while os.getppid() != KEPT[0]:
             os.sched_yield()
         os.write(ready[1], b"1")
         signal.pause()
@@ -488,15 +377,15 @@ def adopted_daemon(_):
         signal.pause()
 
     call(libc.prctl, 36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER
-    HELD.append(os.getpid())
-    HELD.append(forked(lead_session))
+    KEPT.append(os.getpid())
+    KEPT.append(forked(lead_session))
     os.read(ready[0], 1)
 
 
 def check_adopted_daemon(_):
     with open(f"/proc/{DAEMON}/stat", encoding="ascii") as file:
         parent, _, session = file.read().rpartition(")")[2].split()[1:4]
-    assert [int(parent), int(session)] == HELD, (parent, session, HELD)
+    assert [int(parent), int(session)] == KEPT, (parent, session, KEPT)
 
 
 # ---- kinds that return a function, whose result has to stay the same ----
@@ -504,18 +393,10 @@ def check_adopted_daemon(_):
 MMAP, MBIND, MSEAL, PKEY_MPROTECT, PKEY_ALLOC, PKEY_FREE = 9, 237, 462, 329, 330, 331
 ADD_KEY, KEYCTL, SCHED_SETATTR, SCHED_GETATTR = 248, 250, 314, 315
 PAGE = 4096
-libc.syscall.restype = ctypes.c_long
 
 
 def new_page(access=3):
     return call(libc.syscall, MMAP, 0, PAGE, access, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, 0)
-
-
-def works(*arguments):
-    try:
-        return call(*arguments) >= 0
-    except Unavailable:
-        return False
 
 
 def sealed_memory(_):
@@ -589,39 +470,6 @@ def extended_attributes(_):
     return lambda: [os.getxattr(path, b"trusted.\xff") for path in paths]
 
 
-def packet_headers(_):
-    padding = b"\0\0\1\4\0\0\0\0"
-    rows = [(socket.socket(), 0, socket.IP_OPTIONS, b"\1" * 40),
-            (socket.socket(socket.AF_INET6, socket.SOCK_DGRAM), 41, socket.IPV6_HOPOPTS, padding),
-            (socket.socket(socket.AF_INET6), 41, socket.IPV6_DSTOPTS, padding)]
-    for one, *option in rows:
-        one.setsockopt(*option)
-    return lambda: [one.getsockopt(level, name, 64) for one, level, name, _ in rows]
-
-
-def all_numeric_options(_):
-    """Tries every number, so it also finds the options of a newer kernel."""
-    # TCP_REPAIR, IPV6_ADDRFORM and IP_OPTIONS are no numbers to keep, UDP_CORK is refused, and
-    # TCP_QUICKACK is temporary. Streams have no multicast, and unix sockets ignore SO_REUSEADDR.
-    never = {(6, 19), (41, 1), (0, 4), (17, 1), (6, 12)}
-    multicast_options = {(0, 34), (0, 49), (41, 19), (41, 29)}
-    kinds = [(socket.AF_UNIX, socket.SOCK_STREAM, {(1, 2)})]
-    for family in (socket.AF_INET, socket.AF_INET6):
-        kinds += [(family, socket.SOCK_STREAM, multicast_options), (family, socket.SOCK_DGRAM, set())]
-    changed = {}
-    for family, kind, ignored in kinds:
-        options = set(itertools.product((0, 1, 6, 17, 41), range(1, 128))) - never - ignored
-        for option, value in itertools.product(options, (5000, 0, 1)):
-            one = socket.socket(family, kind)
-            with contextlib.suppress(OSError):
-                before = one.getsockopt(*option)
-                one.setsockopt(*option, value)
-                if one.getsockopt(*option) != before:
-                    changed[family, kind, option] = one, one.getsockopt(*option)
-    assert len(changed) > 200
-    return lambda: [key for key, (one, value) in changed.items() if one.getsockopt(*key[2]) != value]
-
-
 def session_keyring(_):
     call(libc.syscall, KEYCTL, 1, 0)  # a new one
     call(libc.syscall, ADD_KEY, b"user", b"name", b"x", 1, -3)
@@ -655,41 +503,11 @@ def unnamed_file(directory):
     return link_next
 
 
-def peer_user(_):
-    os.seteuid(5)
-    HELD.extend(socket.socketpair())
-    os.seteuid(0)
-    return lambda: HELD[0].getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
-
-
 # ---- more kinds that are refused or reported ----
 
 
 def thread_keyring(_):
     call(libc.syscall, ADD_KEY, b"user", b"name", b"x", 1, -1)
-
-
-def corked_datagram(_):
-    HELD.append(socket.socket(type=socket.SOCK_DGRAM))
-    HELD[0].setsockopt(socket.IPPROTO_UDP, 1, 1)
-
-
-def unread_error(_):
-    HELD.append(socket.socket(type=socket.SOCK_DGRAM))
-    HELD[0].connect(("127.0.0.1", 9))
-    HELD[0].send(b"x")
-    select.select(HELD, [], [])
-
-
-def unread_empty(_):
-    HELD.append(socket.socket(type=socket.SOCK_DGRAM))
-    HELD[0].bind(("127.0.0.1", 0))
-    HELD[0].sendto(b"", HELD[0].getsockname())
-
-
-def unread_urgent(_):
-    HELD.extend(socket.socketpair())
-    call(libc.send, HELD[0].fileno(), b"x", 1, int(socket.MSG_OOB))
 
 
 def directory_watch(directory):
@@ -704,22 +522,15 @@ def nothing(_):
     pass
 
 
-CHECKS = {"limit_memory": check_limits, "limit_memory_not_children": check_limits,
-          "limit_processor": check_limits, "clock_in_child": check_clock_in_child,
-          "socket_options": check_socket_options, "multicast": check_multicast,
-          "system_v": check_system_v,
-          "process_requests": check_process_requests, "many_threads": check_many_threads,
-          "lock_on_fault": check_lock_on_fault,
-          "high_ids": check_high_ids, "adopted_daemon": check_adopted_daemon,
-          "fifo_quiet": check_fifo_quiet, "fifo_left": check_fifo_left}
+check_limit_memory = check_limit_memory_not_children = check_limit_processor = check_limits
 
 
 def main():
     kind, directory = sys.argv[1:]
-    answers = 0
+    functions, answers = {**globals(), **vars(state_sockets)}, 0
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGTERM])
     try:
-        observe = globals()[kind](directory) or (lambda: None)
+        observe = functions[kind](directory) or (lambda: None)
         before = observe()
     except Unavailable as reason:
         print("skip:", reason, flush=True)
@@ -727,7 +538,7 @@ def main():
     while signal.sigwait([signal.SIGUSR1, signal.SIGTERM]) == signal.SIGUSR1:
         answers += 1
         try:
-            CHECKS.get(kind, nothing)(directory)
+            functions.get(f"check_{kind}", nothing)(directory)
             assert (now := observe()) == before, (before, now)
             print("ok", answers, flush=True)
         except (AssertionError, OSError) as error:

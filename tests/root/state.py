@@ -56,12 +56,12 @@ def kept(case):
         expect_gone(copy)
 
 
-def told(case, code):
+def reported(case, code):
     """The checkpoint works, and says what is missing."""
     source = case.start()
     done = case.product.start("checkpoint", "w")
     equal(done.returncode, 0, "status")
-    equal(f"[{code}]" in done.stderr, True, "told")
+    equal(f"[{code}]" in done.stderr, True, "reported")
     expect_gone(source)
 
 
@@ -143,8 +143,8 @@ ROWS = [
     ("kernel_tls", refused, "socket-option"),
     ("message_queue", refused, "message-queue"),
     ("system_v", kept),
-    ("unread_events", told, "unread-lost"),
-    ("unread_datagram", told, "unread-lost"),
+    ("unread_events", reported, "unread-lost"),
+    ("unread_datagram", reported, "unread-lost"),
     ("fifo_quiet", kept),
     ("fifo_left", kept),
     ("process_requests", kept),
@@ -172,11 +172,11 @@ ROWS = [
     ("extended_attributes", kept),
     ("packet_headers", kept),
     ("all_numeric_options", kept),
-    ("unread_error", told, "unread-lost"),
-    ("unread_empty", told, "unread-lost"),
-    ("unread_urgent", told, "unread-lost"),
-    ("directory_watch", told, "dnotify-lost"),
-    ("peer_user", told, "unix-peer-user"),
+    ("unread_error", reported, "unread-lost"),
+    ("unread_empty", reported, "unread-lost"),
+    ("unread_urgent", reported, "unread-lost"),
+    ("directory_watch", reported, "dnotify-lost"),
+    ("peer_user", reported, "unix-peer-user"),
     ("bound_memory", policy_on_two_nodes, "warn"),
     ("nothing", policy_on_two_nodes, None),
     ("nothing", control_groups),

@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The kinds of state-workload.py that have sockets."""
+import contextlib
+import itertools
+import os
+import select
+import socket
+import struct
+
+from state_calls import KEPT, Unavailable, call, libc
+
+# (level, option, value) of listening and connected TCP sockets, UDP sockets, and others
+TCP = [(1, 35, 1), (1, 40, 1), (1, 47, 100000), (6, 7, 3), (6, 8, 33), (6, 9, 7), (6, 18, 12345),
+       (6, 25, 4242), (6, 27, 1), (6, 36, 1)]
+LISTENING = [(6, 2, 1000), (6, 23, 16)]
+UDP = [(1, 29, 1), (1, 37, 16 + 8), (1, 60, 1), (17, 103, 500), (17, 104, 1)]
+INTERNET = [(0, 10, 2), (0, 11, 1), (0, 12, 1), (0, 13, 1), (0, 19, 1), (0, 24, 1)]
+INTERNET_6 = [(41, 16, 33), (41, 23, 2), (41, 25, 1), (41, 51, 1), (41, 62, 1), (41, 66, 1),
+              (41, 67, 8)]
+MULTICAST = [(0, 33, 9), (0, 34, 0), (0, 49, 0)]
+MULTICAST_6 = [(41, 17, 1), (41, 18, 7), (41, 19, 0)]
+PAIR = [(1, 42, 3), (1, 76, 1)]
+NETLINK = [(270, 5, 1), (270, 10, 1), (270, 11, 1)]
+
+
+def set_options(one, *groups):
+    for level, option, value in [entry for group in groups for entry in group]:
+        before = one.getsockopt(level, option, 16)
+        one.setsockopt(level, option, value)
+        assert before != one.getsockopt(level, option, 16), (level, option)
+        KEPT.append((one, level, option, one.getsockopt(level, option, 16)))
+
+
+def socket_options(_):
+    for family, address, more in ((socket.AF_INET, "127.0.0.1", []),
+                                  (socket.AF_INET6, "::1", INTERNET_6)):
+        server = socket.create_server((address, 0), family=family)
+        client = socket.create_connection(server.getsockname()[:2])
+        accepted = server.accept()[0]
+        datagrams = socket.socket(family, socket.SOCK_DGRAM)
+        datagrams.bind((address, 0))
+        set_options(server, TCP, LISTENING, INTERNET, more)
+        set_options(client, TCP, INTERNET, more)
+        set_options(accepted, INTERNET, more)
+        set_options(datagrams, UDP, INTERNET, more, MULTICAST_6 if more else MULTICAST)
+    pair = socket.socketpair()
+    KEPT.append((pair[0], 1, 3, pair[0].getsockopt(1, 3, 16)))
+    set_options(pair[1], PAIR)
+    set_options(socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0), NETLINK)
+
+
+def check_socket_options(_):
+    lost = [(one, level, option) for one, level, option, value in KEPT
+            if one.getsockopt(level, option, 16) != value]
+    assert not lost, lost
+
+
+GROUP = struct.pack("=4s4si", socket.inet_aton("239.7.7.7"), bytes(4), 1)
+GROUP_6 = socket.inet_pton(socket.AF_INET6, "ff02::7:7") + struct.pack("=i", 1)
+
+
+def multicast(_):
+    """One socket that has joined a group, one that has not, and one of IPv6."""
+    for _ in range(2):
+        KEPT.append(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+        KEPT[-1].bind(("", 0))
+        KEPT[-1].setsockopt(0, 49, 0)  # nothing but its own groups
+    KEPT[0].setsockopt(0, 35, GROUP)
+    KEPT.append(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM))
+    KEPT[2].setsockopt(41, 20, GROUP_6)
+    check_multicast(_)
+
+
+def hears(receiver, seconds):
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
+        sender.setsockopt(0, 32, struct.pack("=4s4si", bytes(4), bytes(4), 1))
+        sender.sendto(b"!", ("239.7.7.7", receiver.getsockname()[1]))
+    return bool(select.select([receiver], [], [], seconds)[0]) and receiver.recv(9) == b"!"
+
+
+def check_multicast(_):
+    assert hears(KEPT[0], 20)
+    assert not hears(KEPT[1], 0.2)
+    KEPT[2].setsockopt(41, 21, GROUP_6)  # only a member can leave
+    KEPT[2].setsockopt(41, 20, GROUP_6)
+
+
+def multicast_source(_):
+    KEPT.append(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+    KEPT[0].setsockopt(0, 39, socket.inet_aton("232.7.7.7") + socket.inet_aton("127.0.0.1") * 2)
+
+
+def kernel_tls(_):
+    server = socket.create_server(("127.0.0.1", 0))
+    KEPT.extend([socket.create_connection(server.getsockname()), server.accept()])
+    try:
+        KEPT[0].setsockopt(6, 31, b"tls")
+    except OSError as error:
+        raise Unavailable(f"TLS of the kernel: {error}") from None
+
+
+def packet_headers(_):
+    padding = b"\0\0\1\4\0\0\0\0"
+    rows = [(socket.socket(), 0, socket.IP_OPTIONS, b"\1" * 40),
+            (socket.socket(socket.AF_INET6, socket.SOCK_DGRAM), 41, socket.IPV6_HOPOPTS, padding),
+            (socket.socket(socket.AF_INET6), 41, socket.IPV6_DSTOPTS, padding)]
+    for one, *option in rows:
+        one.setsockopt(*option)
+    return lambda: [one.getsockopt(level, name, 64) for one, level, name, _ in rows]
+
+
+def all_numeric_options(_):
+    """Tries every number, so it also finds the options of a newer kernel."""
+    # TCP_REPAIR, IPV6_ADDRFORM and IP_OPTIONS are no numbers to keep, UDP_CORK is refused, and
+    # TCP_QUICKACK is temporary. Streams have no multicast, and unix sockets ignore SO_REUSEADDR.
+    never = {(6, 19), (41, 1), (0, 4), (17, 1), (6, 12)}
+    multicast_options = {(0, 34), (0, 49), (41, 19), (41, 29)}
+    kinds = [(socket.AF_UNIX, socket.SOCK_STREAM, {(1, 2)})]
+    for family in (socket.AF_INET, socket.AF_INET6):
+        kinds += [(family, socket.SOCK_STREAM, multicast_options), (family, socket.SOCK_DGRAM, set())]
+    changed = {}
+    for family, kind, ignored in kinds:
+        options = set(itertools.product((0, 1, 6, 17, 41), range(1, 128))) - never - ignored
+        for option, value in itertools.product(options, (5000, 0, 1)):
+            one = socket.socket(family, kind)
+            with contextlib.suppress(OSError):
+                before = one.getsockopt(*option)
+                one.setsockopt(*option, value)
+                if one.getsockopt(*option) != before:
+                    changed[family, kind, option] = one, one.getsockopt(*option)
+    assert len(changed) > 200
+    return lambda: [key for key, (one, value) in changed.items() if one.getsockopt(*key[2]) != value]
+
+
+def peer_user(_):
+    os.seteuid(5)
+    KEPT.extend(socket.socketpair())
+    os.seteuid(0)
+    return lambda: KEPT[0].getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+
+
+def corked_datagram(_):
+    KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
+    KEPT[0].setsockopt(socket.IPPROTO_UDP, 1, 1)
+
+
+def unread_datagram(_):
+    KEPT.append(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+    KEPT[0].bind(("127.0.0.1", 0))
+    KEPT[0].sendto(b"!", KEPT[0].getsockname())
+
+
+def unread_error(_):
+    KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
+    KEPT[0].connect(("127.0.0.1", 9))
+    KEPT[0].send(b"x")
+    select.select(KEPT, [], [])
+
+
+def unread_empty(_):
+    KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
+    KEPT[0].bind(("127.0.0.1", 0))
+    KEPT[0].sendto(b"", KEPT[0].getsockname())
+
+
+def unread_urgent(_):
+    KEPT.extend(socket.socketpair())
+    call(libc.send, KEPT[0].fileno(), b"x", 1, int(socket.MSG_OOB))
