@@ -222,6 +222,11 @@ EXPORTED int setsockopt(int fd, int level, int option, const void *value, sockle
     if (level == IPPROTO_TCP && option == TCP_REPAIR)
         return set_repair_mode(fd, value, length);
     r = (int)syscall(SYS_setsockopt, fd, level, option, value, length);
+    /* The kernel computes the segment size of a restored connection before CRIU has set the peer's
+     * limit, and keeps those 536 bytes until the window grows. Setting IP options, even none, makes
+     * it compute the size again (tcp_sync_mss()). The program's own options are restored later. */
+    if (r == 0 && level == IPPROTO_TCP && option == TCP_REPAIR_WINDOW)
+        (void)syscall(SYS_setsockopt, fd, IPPROTO_IP, IP_OPTIONS, NULL, 0);
     if (r == 0 || errno != EPERM || level != SOL_SOCKET ||
         (option != SO_SNDBUFFORCE && option != SO_RCVBUFFORCE))
         return r;
