@@ -116,9 +116,8 @@ static void parse_mapping_heading(const char *line, struct protection_record *ma
         return;
     end = strtoull(rest + 1, &rest, 16);
     *mapping = (struct protection_record){.start = start};
-    /* The kernel may seal its own mappings, and does so again in a restored process. */
-    if (strlen(rest) < strlen(" rwx") ||
-        (!strchr(rest, '/') && (strstr(rest, " [v") || strstr(rest, " [uprobes]"))))
+    /* The kernel seals this mapping itself, and CRIU does not restore it. */
+    if (strlen(rest) < strlen(" rwx") || (!strchr(rest, '/') && strstr(rest, " [uprobes]")))
         return;
     mapping->length = end - start;
     mapping->access = (rest[1] == 'r' ? PROT_READ : 0) | (rest[2] == 'w' ? PROT_WRITE : 0) |
