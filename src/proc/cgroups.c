@@ -202,6 +202,21 @@ static char *find_limit_in(const char *directory)
     return NULL;
 }
 
+/* Looks at a group and its parents, up to the first that contains `own`. Modifies `directory`. */
+static char *find_limit_above(char *directory, const char *own)
+{
+    char *found = NULL;
+
+    for (char *slash; !found && (slash = strrchr(directory, '/')); *slash = 0) {
+        size_t length = strlen(directory);
+
+        if (text_starts_with(own, directory) && (!slash[1] || !own[length] || own[length] == '/'))
+            break;
+        found = find_limit_in(directory);
+    }
+    return found;
+}
+
 char *cgroup_find_limit(pid_t pid)
 {
     CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
@@ -217,11 +232,11 @@ char *cgroup_find_limit(pid_t pid)
     our_cursor = ours;
     /* Both files list the hierarchies in the same order. */
     while (!found && (line = parse_line(&cursor))) {
-        CLEANUP(free_ptr) char *directory = NULL;
+        char *our_line = parse_line(&our_cursor);
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+        CLEANUP(free_ptr) char *own = our_line ? cgroup_find_directory(&mounts, our_line) : NULL;
 
-        if (!text_equal(line, parse_line(&our_cursor)))
-            directory = cgroup_find_directory(&mounts, line);
-        found = directory ? find_limit_in(directory) : NULL;
+        found = directory && own ? find_limit_above(directory, own) : NULL;
     }
     return found;
 }

@@ -20,5 +20,6 @@ char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
 uint64_t cgroup_memory_left(void);
 
 /* Returns the path of a file that limits the memory or the processor time of a process, in a
- * control group that this process is not in. The caller frees it. NULL: no such limit. */
+ * control group or parent group that this process is not in. The caller frees it. NULL: no such
+ * limit. */
 char *cgroup_find_limit(pid_t pid);

@@ -55,6 +55,13 @@ static bool is_exiting(int tasks, const char *tid)
     return read_stat_field(tasks, tid, FIELD_FLAGS, &flags) < 0 || flags & EXITING;
 }
 
+bool thread_is_exiting(int directory, pid_t tid)
+{
+    CLEANUP(free_ptr) char *path = text_format("task/%d", (int)tid);
+
+    return is_exiting(directory, path);
+}
+
 int process_await_end(pid_t pid, int timeout_msec, int *ret_status)
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/%d", (int)pid);

@@ -25,6 +25,9 @@ int process_await_end(pid_t pid, int timeout_msec, int *ret_status);
  * it. */
 char *process_end_text(int status);
 
+/* Whether a thread is exiting or has ended. `directory` is a descriptor of /proc/PID. */
+bool thread_is_exiting(int directory, pid_t tid);
+
 /* Whether a process does not exist, or each of its threads is exiting or has SIGKILL pending
  * (proc_pid_stat(5), field 9; proc_pid_status(5)). */
 bool process_is_ending(pid_t pid);

@@ -10,6 +10,7 @@
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 #include "proc/cgroups.h"
+#include "proc/ending.h"
 #include "proc/parse.h"
 
 static char *read_text_or_null(int directory, const char *path)
@@ -19,19 +20,37 @@ static char *read_text_or_null(int directory, const char *path)
     return file_read(directory, path, PROC_TEXT_MAX, &text, NULL) < 0 ? NULL : text;
 }
 
+static bool has_thread_in_other_group(const struct inspected *inspected, const char *usual)
+{
+    CLEANUP(free_ptr) pid_t *threads = NULL;
+    size_t count = 0;
+
+    if (process_threads(inspected->directory, &threads, &count, NULL) < 0)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        CLEANUP(free_ptr) char *path = text_format("task/%d/cgroup", (int)threads[i]);
+        CLEANUP(free_ptr) char *groups = read_text_or_null(inspected->directory, path);
+
+        /* The kernel shows a thread that is ending in the root groups. */
+        if (groups && !text_equal(groups, usual) &&
+            !thread_is_exiting(inspected->directory, threads[i]))
+            return true;
+    }
+    return false;
+}
+
 static void check_control_groups(struct inspection *inspection)
 {
     const struct inspected *root = &inspection->processes[0];
     CLEANUP(free_ptr) char *usual = read_text_or_null(root->directory, "cgroup");
     CLEANUP(free_ptr) char *limit = NULL;
 
-    for (size_t i = 1; usual && i < inspection->count; i++) {
+    for (size_t i = 0; usual && i < inspection->count; i++) {
         const struct inspected *inspected = &inspection->processes[i];
-        CLEANUP(free_ptr) char *groups = read_text_or_null(inspected->directory, "cgroup");
 
-        if (groups && !text_equal(groups, usual) && process_alive(inspected->process))
+        if (has_thread_in_other_group(inspected, usual))
             finding_add(inspection, "cgroup-lost", PREFLIGHT_WARN, inspected->process, NULL,
-                        "it has its own control group, which a copy will not have");
+                        "one of its threads has another control group, which a copy will not have");
     }
     /* The container runtime or systemd sets the limits again for a container or a service. */
     if (!inspection->request->contained && !inspection->request->service)
