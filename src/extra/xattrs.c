@@ -47,6 +47,19 @@ int xattrs_read(int directory, const char *file, int maximum, json_t *entry)
     return bytes;
 }
 
+bool xattrs_of_descriptor_exist(int process, int fd)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/self/fd/%d/fd/%d", process, fd);
+    char names[XATTR_LIST_MAX];
+    ssize_t length = listxattr(path, names, sizeof names);
+
+    for (ssize_t at = 0; at < length; at += (ssize_t)strlen(names + at) + 1) {
+        if (!is_security_label(names + at))
+            return true;
+    }
+    return length < 0 && errno == E2BIG;
+}
+
 int xattrs_apply(int fd, const json_t *entry)
 {
     const char *key;

@@ -16,6 +16,7 @@
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 #include "extra/attributes.h"
+#include "extra/xattrs.h"
 #include "proc/parse.h"
 #include "proc/thread-id.h"
 
@@ -111,19 +112,39 @@ static void check_directory_watch(struct inspection *inspection, const struct in
 
     if (copy >= 0 && fcntl(copy, F_GETOWN_EX, &owner) == 0 && owner.pid != 0)
         finding_add(inspection, "dnotify-lost", PREFLIGHT_WARN, inspected->process, NULL,
-                    "descriptor %d watches a directory with F_NOTIFY, which a copy will not do",
+                    "descriptor %d watches or has watched a directory with F_NOTIFY, which a copy "
+                    "will not do",
                     fd);
 }
 
+/* CRIU creates files without a name again, from their contents, mode and owner. */
+static void check_unnamed_file(struct inspection *inspection, const struct inspected *inspected,
+                               const struct descriptor *descriptor)
+{
+    if (descriptor->links == 0 && xattrs_of_descriptor_exist(inspected->directory, descriptor->fd))
+        finding_add(inspection, "xattrs-lost", PREFLIGHT_WARN, inspected->process, NULL,
+                    "descriptor %d is a file without a name, whose extended attributes a copy "
+                    "will not have",
+                    descriptor->fd);
+}
+
 /* CRIU connects unix sockets again before the processes have their users. That matters to a server
- * whose client is another user. */
-static bool has_peer_of_other_user(const struct process *process, int copy)
+ * whose client is another user. Connections to the same user are in almost every event loop. */
+static void check_peer_user(struct inspection *inspection, const struct process *process, int fd,
+                            int copy)
 {
     struct ucred peer = {0};
     socklen_t length = sizeof peer;
 
-    return copy >= 0 && getsockopt(copy, SOL_SOCKET, SO_PEERCRED, &peer, &length) == 0 &&
-           peer.pid != 0 && peer.uid != 0 && peer.uid != process->uid;
+    if (copy < 0 || getsockopt(copy, SOL_SOCKET, SO_PEERCRED, &peer, &length) < 0 ||
+        peer.pid == 0 || peer.uid == 0)
+        return;
+    if (peer.uid != process->uid)
+        finding_add(inspection, "unix-peer-user", PREFLIGHT_WARN, process, NULL,
+                    "descriptor %d is connected to another user, whom a copy may see as root", fd);
+    else
+        finding_add(inspection, "unix-peer-user", PREFLIGHT_NOTE, process, NULL,
+                    "a unix socket is connected to the same user, whom a copy may see as root");
 }
 
 /* Returns whether messages with the ids of their sender wait in a unix socket. */
@@ -171,10 +192,8 @@ static void check_unix(struct inspection *inspection, const struct inspected *in
                     "descriptor %d is a unix socket in which messages wait together with the ids "
                     "of their sender",
                     descriptor->fd);
-    else if (has_peer_of_other_user(inspected->process, copy))
-        finding_add(inspection, "unix-peer-user", PREFLIGHT_WARN, inspected->process, NULL,
-                    "descriptor %d is connected to another user, whom a copy may see as root",
-                    descriptor->fd);
+    else
+        check_peer_user(inspection, inspected->process, descriptor->fd, copy);
 }
 
 static void check_descriptor(struct inspection *inspection, const struct inspected *inspected,
@@ -186,7 +205,12 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
             finding_add(inspection, "pipe-packets", PREFLIGHT_REFUSE, inspected->process, NULL,
                         "descriptor %d is a pipe in packet mode", descriptor->fd);
         break;
+    case DESCRIPTOR_FILE:
+    case DESCRIPTOR_MEMFD:
+        check_unnamed_file(inspection, inspected, descriptor);
+        break;
     case DESCRIPTOR_DIRECTORY:
+        check_unnamed_file(inspection, inspected, descriptor);
         check_directory_watch(inspection, inspected, descriptor->fd);
         break;
     case DESCRIPTOR_EVENTFD:
