@@ -4,11 +4,11 @@
 
 Each sets something up, prints "ready", and on SIGUSR1 checks it and prints "ok N", or what is wrong.
 """
+import concurrent.futures
 import ctypes
 import fcntl
 import mmap
 import os
-import queue
 import select
 import signal
 import struct
@@ -116,10 +116,11 @@ def dispatch(_):
     call(libc.prctl, 59, 1, 0, 0, ctypes.byref(KEPT[0]))
 
 
-def restrict(word):
+def restrict(word, without_new_privileges=True):
     ruleset = (ctypes.c_uint64 * 2)()
     ruleset[word] = 1
-    call(libc.prctl, NO_NEW_PRIVILEGES, 1, 0, 0, 0)
+    if without_new_privileges:
+        call(libc.prctl, NO_NEW_PRIVILEGES, 1, 0, 0, 0)
     descriptor = call(libc.syscall, CREATE_RULESET, ruleset, 16, 0)
     call(libc.syscall, RESTRICT_SELF, descriptor, 0)
     os.close(descriptor)
@@ -133,21 +134,15 @@ def landlock_network(_):
     restrict(NETWORK)
 
 
+SECOND_THREAD = concurrent.futures.ThreadPoolExecutor(1)
+
+
+def in_second_thread(function, *arguments):
+    return SECOND_THREAD.submit(function, *arguments).result()
+
+
 def landlock_thread(_):
-    done = queue.Queue()
-
-    def work():
-        try:
-            restrict(FILES)
-        except Unavailable as reason:
-            done.put(reason)
-        done.put(None)
-        signal.pause()
-
-    threading.Thread(target=work, daemon=True).start()
-    reason = done.get()
-    if reason:
-        raise reason
+    in_second_thread(restrict, FILES)
 
 
 def landlock_child(_):
@@ -405,6 +400,19 @@ def sealed_memory(_):
     return lambda: [works(libc.mprotect, page, PAGE, 3) for page in pages]
 
 
+def sealed_vdso(_):
+    libc.getauxval.restype = ctypes.c_long
+    start = libc.getauxval(33)  # AT_SYSINFO_EHDR
+    length = int(text_of("maps").split(f"{start:x}-")[1].split()[0], 16) - start
+    call(libc.syscall, MSEAL, start, length, 0)
+    return lambda: works(libc.mprotect, start, length, mmap.PROT_READ | mmap.PROT_EXEC)
+
+
+def mapping_locked_on_fault(_):
+    call(libc.mlock2, new_page(), PAGE, 1)
+    return locked_kilobytes
+
+
 def protection_keys(_, rights=2):
     """A key that was freed, one that protects a page, and an unused one."""
     keys = [call(libc.syscall, PKEY_ALLOC, 0, each) for each in (0, rights, 0)]
@@ -476,6 +484,37 @@ def session_keyring(_):
     return lambda: works(libc.syscall, KEYCTL, 10, -3, b"user", b"name", 0)
 
 
+def second_thread_keyring(directory):
+    in_second_thread(thread_keyring, directory)
+    return lambda: in_second_thread(works, libc.syscall, KEYCTL, 10, -1, b"user", b"name", 0)
+
+
+def second_thread_setting(_):
+    in_second_thread(call, libc.prctl, BROKEN_MEMORY, 1, 1, 0, 0)
+    return lambda: in_second_thread(limits)
+
+
+def privileged_landlock(_):
+    restrict(FILES, without_new_privileges=False)
+    return lambda: os.system("true")
+
+
+def second_thread_landlock(directory):
+    call(libc.prctl, NO_NEW_PRIVILEGES, 1, 0, 0, 0)
+    landlock_thread(directory)
+    return lambda: in_second_thread(os.system, "true")
+
+
+def security_label(_):
+    file = os.memfd_create("a")
+    call(libc.fsetxattr, file, b"security.a", b"", 0, 0)
+    return lambda: os.listxattr(file)
+
+
+def start_time(_):
+    return lambda: text_of("stat").rpartition(")")[2].split()[19]
+
+
 def processor_time(_):
     while time.process_time() < 0.5:
         pass
@@ -504,6 +543,18 @@ def unnamed_file(directory):
 
 
 # ---- more kinds that are refused or reported ----
+
+
+def attribute_of_memory_file(_):
+    call(libc.fsetxattr, os.memfd_create("a"), b"trusted.a", b"", 0, 0)
+
+
+def attribute_of_deleted_file(directory):
+    call(libc.fsetxattr, os.open(directory, os.O_TMPFILE | os.O_RDWR), b"trusted.a", b"", 0, 0)
+
+
+def second_thread(_):
+    in_second_thread(os.getpid)
 
 
 def thread_keyring(_):

@@ -3,6 +3,7 @@
 and says why. Nothing is lost without a word (docs/state.md)."""
 import os
 import pathlib
+import re
 import subprocess
 
 import pytest
@@ -66,7 +67,7 @@ def reported(case, code):
 
 
 def lost(case):
-    """What docs/state.md lists as not seen. The copy runs, and only this is different."""
+    """What docs/state.md lists as invisible or new. The copy runs, and only this is different."""
     case.start()
     copy = case.product.restore(case.product.checkpoint("w")["id"], "--name", "w")
     with pytest.raises(Failure, match="wrong: AssertionError"):
@@ -87,24 +88,34 @@ def policy_on_two_nodes(case, level):
         subprocess.run(["umount", online], check=True)
 
 
+def noted(case, code):
+    """Only preflight mentions it."""
+    case.start()
+    equal(case.findings().get(code), "note")
+
+
 def control_groups(case):
-    """A group of some processes is reported, and so is a limit for all of them."""
+    """A group of some processes or threads is reported, and so is a limit for all of them."""
     top, limit = pathlib.Path("/sys/fs/cgroup/memory"), "memory.limit_in_bytes"
-    if not top.exists():
-        top, limit = top.parent, "memory.max"
-    group = top / os.path.basename(case.directory)
     main = case.start().pid
+    steps = [("tasks", (set(os.listdir(f"/proc/{main}/task")) - {str(main)}).pop(), "warn")]
+    if not top.exists():  # version 2 does not divide a process among such groups
+        top, limit, steps = top.parent, "memory.max", []
+    group = top / os.path.basename(case.directory) / "inner"
     root = read(f"/proc/{main}/stat").rpartition(")")[2].split()[1]
-    group.mkdir()
+    steps += [("cgroup.procs", main, "warn"), ("cgroup.procs", root, None),
+              (f"../{limit}", 1 << 30, "warn"), ("../cgroup.procs", main, "warn"),
+              ("../cgroup.procs", root, "warn")]
+    group.mkdir(parents=True)
     try:
-        for name, value, level in (("cgroup.procs", main, "warn"), ("cgroup.procs", root, None),
-                                   (limit, 1 << 30, "warn")):
+        for name, value, level in steps:
             (group / name).write_text(str(value))
             equal(case.findings().get("cgroup-lost"), level, f"after {value} in {name}")
     finally:
         case.product.call("stop", "w")
-        wait_until(lambda: not read(group / "cgroup.procs"), "an empty control group")
-        group.rmdir()
+        for each in (group, group.parent):
+            wait_until(lambda each=each: not read(each / "cgroup.procs"), "an empty control group")
+            each.rmdir()
 
 
 def machine_mounts(case):
@@ -179,7 +190,21 @@ ROWS = [
     ("peer_user", reported, "unix-peer-user"),
     ("bound_memory", policy_on_two_nodes, "warn"),
     ("nothing", policy_on_two_nodes, None),
-    ("nothing", control_groups),
+    ("second_thread", control_groups),
+    ("sealed_vdso", kept),
+    ("mapping_locked_on_fault", kept),
+    ("segment_size", kept),
+    ("attribute_of_memory_file", reported, "xattrs-lost"),
+    ("attribute_of_deleted_file", reported, "xattrs-lost"),
+    ("own_user_as_peer", noted, "unix-peer-user"),
+    ("second_thread_keyring", lost),
+    ("second_thread_setting", lost),
+    ("second_thread_landlock", lost),
+    ("privileged_landlock", lost),
+    ("option_in_flight", lost),
+    ("fast_open_key", lost),
+    ("security_label", lost),
+    ("start_time", lost),
     ("session_keyring", lost),
     ("processor_time", lost),
     ("semaphore_undo", lost),
@@ -194,6 +219,18 @@ def own_mount_namespace(own_network):
     del own_network
     unshare(MOUNT)
     subprocess.run(["mount", "--make-rshared", "/"], check=True)
+
+
+def test_each_documented_state_has_a_verdict_and_a_test():
+    text = (WORKLOAD.parents[2] / "docs/state.md").read_text()
+    rows = re.findall(r"^\| (?!State )([^|]+) \| ([^|]+) \| ([^|]+) \|$", text, re.MULTILINE)
+    names = {name for kind, function, *_ in ROWS for name in (kind, function.__name__)}
+    assert f"{len(rows)} kinds" in text
+    for state, verdict, tests in rows:
+        assert re.match("CRIU|Stasis|refused|reported|new|invisible", verdict), state
+        assert tests.startswith("`"), state
+        for test in re.findall("`state:(.*?)`", tests):
+            assert any(re.fullmatch(test.replace("…", ".*"), name) for name in names), test
 
 
 @needs_root

@@ -139,6 +139,45 @@ def peer_user(_):
     return lambda: KEPT[0].getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
 
 
+def own_user_as_peer(_):
+    os.setuid(5)
+    KEPT.extend(socket.socketpair())
+
+
+def fast_open_key(_):
+    server = socket.create_server(("127.0.0.1", 0))
+    server.setsockopt(socket.IPPROTO_TCP, 33, b"k" * 16)
+    return lambda: server.getsockopt(socket.IPPROTO_TCP, 33, 16)
+
+
+def option_in_flight(_):
+    """Each look takes the socket from its message, and sends it again."""
+    pair = socket.socketpair(type=socket.SOCK_DGRAM)
+    with socket.socket(type=socket.SOCK_DGRAM) as one:
+        one.setsockopt(socket.IPPROTO_IP, socket.IP_RECVTOS, 1)
+        socket.send_fds(pair[0], [b"!"], [one.fileno()])
+
+    def read_option():
+        with socket.socket(fileno=socket.recv_fds(pair[1], 1, 1)[1][0]) as one:
+            socket.send_fds(pair[0], [b"!"], [one.fileno()])
+            return one.getsockopt(socket.IPPROTO_IP, socket.IP_RECVTOS)
+    return read_option
+
+
+def segment_size(_):
+    """A limit for a connection, with room for the options of TCP."""
+    server, client = socket.create_server(("127.0.0.1", 0)), socket.socket()
+    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1000)
+    client.connect(server.getsockname())
+    accepted = server.accept()[0]
+
+    def size_after_sending():
+        client.send(b"!")
+        accepted.recv(1)
+        return 900 < client.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) <= 1000
+    return size_after_sending
+
+
 def corked_datagram(_):
     KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
     KEPT[0].setsockopt(socket.IPPROTO_UDP, 1, 1)

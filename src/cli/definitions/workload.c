@@ -120,13 +120,13 @@ const struct command run_definition = {
         "third Ctrl-C within two seconds.\n\n"
         "Put the options of snapshotctl before the program. Everything after its name is passed to "
         "the program.\n\n"
-        "A restored program lacks some state without a warning, such as keys of the session "
-        "keyring, "
-        "SEM_UNDO adjustments, the processor time used so far, the right to link an O_TMPFILE "
-        "file, "
-        "its own user as the peer of a unix socket, "
-        "and Landlock domains and keyrings that /proc gives no sign of. docs/state.md has the "
-        "list.",
+        "A restored program gets a new start time, processor clocks, control group, security "
+        "labels and key for TCP Fast Open, and the current mounts of the machine.\n\n"
+        "Some state is invisible to other processes, and is lost without a warning: keys of the "
+        "session keyring; SEM_UNDO adjustments; the right to link an O_TMPFILE file; options of a "
+        "socket within an unread message; a Landlock domain without no_new_privs; and keyrings, "
+        "Landlock domains, NUMA policies and prctl settings that the first thread does not share. "
+        "docs/state.md has the full list.",
     .options = run_options,
     .operand = {.name = "COMMAND",
                 .minimum = 1,
