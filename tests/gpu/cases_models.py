@@ -25,15 +25,17 @@ def gone(case, tree):
                f"alive {alive}, on the GPU {sorted(listed)}")
 
 
-def compare(case, env, key, checkpoint, restore):
+def compare(case, env, key, checkpoint, restore, alone=None):
     """The classic way beside the product's, when both ran."""
     ours = env.results.get(key)
     if ours is None:
         case.note("no ratio", f"{key} did not get that far in this run")
         return
     for label, classic, mine in (("checkpoint", checkpoint, ours["checkpoint"]),
-                                 ("restore to answer", restore, ours["restore"])):
-        case.note(f"{key}: {label}", f"{classic:.2f} s / {mine:.2f} s = {classic / mine:.1f}x")
+                                 ("restore to answer", restore, ours["restore"]),
+                                 ("restore alone", alone, ours.get("restore alone"))):
+        if classic:
+            case.note(f"{key}: {label}", f"{classic:.2f} s / {mine:.2f} s = {classic / mine:.1f}x")
 
 
 # --- PyTorch -------------------------------------------------------------------
@@ -108,12 +110,12 @@ def llama_by(case, env, path, *options):
     case.note("checkpoint phases", phases_text(taken))
     case.note("snapshot", f"{taken['bytes'] / 1e9:.2f} GB")
     gone(case, tree)
-    times = [llama_restore(case, tool, taken["id"], label, before)
-             for label in ("restore", "restore again")]
+    restore, answer = llama_restore(case, tool, taken["id"], "restore", before)
+    llama_restore(case, tool, taken["id"], "restore again", before)
     llama_restore(case, tool, taken["id"], "third restore", before, count=1)
     case.check("verify", tool.status("verify", taken["id"], seconds=120) == 0)
     tool.status("delete", taken["id"], "--all-versions")
-    return {"checkpoint": taken["wall"], "restore": times[0]}
+    return {"checkpoint": taken["wall"], "restore": answer, "restore alone": restore}
 
 
 def llama_restore(case, tool, snapshot, label, before, count=24):
@@ -126,7 +128,7 @@ def llama_restore(case, tool, snapshot, label, before, count=24):
     case.equal(f"{label}: same tokens", tokens, before[0][:count])
     llama_same(case, before)
     case.check(f"{label}: ended by us", case.processes.end(back["pid"]))
-    return took
+    return back["wall"], took
 
 
 def case_llama_classic(case, env):
@@ -141,7 +143,7 @@ def case_llama_classic(case, env):
     case.note("checkpoint steps", classic.checkpoint_text())
     gone(case, classic.tree)
     start = time.monotonic()
-    classic.restore(150)
+    alone = classic.restore(150)
     tokens = llama_tokens(case)
     restore = time.monotonic() - start
     case.time("restore by hand to first tokens", restore)
@@ -150,8 +152,8 @@ def case_llama_classic(case, env):
     llama_same(case, before)
     case.processes.end(classic.pid)
     shutil.rmtree(classic.folder, ignore_errors=True)
-    compare(case, env, "llama", checkpoint, restore)
-    compare(case, env, "llama-driver", checkpoint, restore)
+    compare(case, env, "llama", checkpoint, restore, alone)
+    compare(case, env, "llama-driver", checkpoint, restore, alone)
 
 
 # --- vLLM ----------------------------------------------------------------------
