@@ -421,8 +421,9 @@ def moved_while_running(case, env, uuids):
     case.processes.end(pattern.pid)
 
 
-def start_pattern(case, env, tool, name, port, mib, options=()):
-    pattern = tool.run(name, env.program("pattern"), "--port", port, "--mib", mib, options=options)
+def start_pattern(case, env, tool, name, port, mib, options=(), more=()):
+    pattern = tool.run(name, env.program("pattern"), "--port", port, "--mib", mib, *more,
+                       options=options)
     case.wait_for_start(pattern, lambda: udp_is_bound(port), 60)
     before = udp_ask(port, "bump", 20)
     case.need("pattern before", (before or "").startswith("ok"), before)

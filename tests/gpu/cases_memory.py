@@ -79,13 +79,13 @@ def used_kib():
     return sizes["MemTotal:"] - sizes["MemAvailable:"]
 
 
-def round_trip(case, env, root, path, gib, between=None):
+def round_trip(case, env, root, path, gib, between=None, zero_gib=0):
     """Saves and restores device memory. Returns the seconds of both steps, and the most host
     memory that each has used, in GiB."""
     tool = Snapshotctl(case, env.snapshotctl, root)
     try:
-        _, before = start_pattern(case, env, tool, "large", PORT + 6, gib << 10,
-                                  ["--gpu-memory", path])
+        _, before = start_pattern(case, env, tool, "large", PORT + 6, (gib - zero_gib) << 10,
+                                  ["--gpu-memory", path], ["--zero-mib", zero_gib << 10 or 64])
         with HostMemory() as saving:
             taken = tool.call("checkpoint", "large", seconds=150)
         case.time(f"checkpoint of {gib} GiB", taken["wall"])
@@ -114,9 +114,11 @@ def case_large(case, env):
 
 def case_host_memory(case, env):
     """The driver makes one copy in host memory. The snapshot would be another one on a tmpfs."""
-    gib = min(64, (shutil.disk_usage(env.options.disk).free >> 30) - 4)
+    gib = 64
+    zeros = max(0, gib + 6 - (shutil.disk_usage(env.options.disk).free >> 30))
+    case.note("zeros, so that it fits the disk", f"{zeros} GiB")
     root = pathlib.Path(tempfile.mkdtemp(prefix="gpu-cases-", dir=env.options.disk))
-    _, (saving, loading) = round_trip(case, env, root, "driver", gib)
+    _, (saving, loading) = round_trip(case, env, root, "driver", gib, zero_gib=zeros)
     case.check("no second copy in host memory", max(saving, loading) < gib * 1.15,
                f"{saving:.1f} and {loading:.1f} GiB for {gib} GiB of device memory")
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * pattern [--port P] [--mib M] [--seed S] [--child fork|exec] [--levels N]
+ * pattern [--port P] [--mib M] [--seed S] [--child fork|exec] [--levels N] [--zero-mib Z]
  *
  * Holds M MiB of device memory in blocks of several sizes, filled with a pattern
- * that depends on seed and generation, a block of zeros, pinned host memory, a
+ * that depends on seed and generation, Z MiB of zeros, pinned host memory, a
  * stream, an event and an instantiated graph, prints "ready", and answers UDP
  * packets on 127.0.0.1:P:
  *   check    every byte is compared on the GPU; "ok ..." or "BAD ..."
@@ -24,7 +24,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { BLOCKS = 6, THREADS = 256, ZERO_MIB = 64, PINNED_BYTES = 4 << 20 };
+enum { BLOCKS = 6, THREADS = 256, PINNED_BYTES = 4 << 20 };
 
 struct options {
     int port;
@@ -32,6 +32,7 @@ struct options {
     uint64_t seed;
     const char *child;
     int levels;
+    size_t zero_mib;
 };
 
 struct block {
@@ -178,9 +179,9 @@ static void state_make(struct state *state, const struct options *options)
         state->blocks[i].words = bytes / sizeof(uint64_t);
         must(cudaMalloc(&state->blocks[i].data, bytes), "allocate block");
     }
-    state->zeros.words = ((size_t)ZERO_MIB << 20) / sizeof(uint64_t);
-    must(cudaMalloc(&state->zeros.data, (size_t)ZERO_MIB << 20), "allocate zeros");
-    must(cudaMemset(state->zeros.data, 0, (size_t)ZERO_MIB << 20), "clear zeros");
+    state->zeros.words = (options->zero_mib << 20) / sizeof(uint64_t);
+    must(cudaMalloc(&state->zeros.data, options->zero_mib << 20), "allocate zeros");
+    must(cudaMemset(state->zeros.data, 0, options->zero_mib << 20), "clear zeros");
     state->pinned.words = PINNED_BYTES / sizeof(uint64_t);
     must(cudaMallocHost(&state->pinned.data, PINNED_BYTES), "allocate pinned memory");
     must(cudaDeviceSynchronize(), "prepare");
@@ -317,7 +318,7 @@ static void child_start(struct options *options)
 
 static struct options options_from(int argc, char **argv)
 {
-    struct options options = {10010, 256, 1, NULL, 0};
+    struct options options = {10010, 256, 1, NULL, 0, 64};
 
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--port") == 0)
@@ -328,6 +329,8 @@ static struct options options_from(int argc, char **argv)
             options.seed = strtoull(argv[i + 1], NULL, 10);
         else if (strcmp(argv[i], "--levels") == 0)
             options.levels = atoi(argv[i + 1]);
+        else if (strcmp(argv[i], "--zero-mib") == 0)
+            options.zero_mib = strtoull(argv[i + 1], NULL, 10);
         else if (strcmp(argv[i], "--child") == 0)
             options.child = argv[i + 1];
         else {
