@@ -1,13 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The CRIU plugin in a capture: however it ends, the workload runs on or its images are complete."""
 import glob
 import os
 import signal
 import stat
-import sys
 
-from place import GPU_A, PostDump, fake_only, main, restore, status_field, test
+import pytest
+from support import GPU_A, PostDump, restore, status_field
 
 from harness import Skip, alive, check, read, tree, wait_until
 
@@ -31,8 +30,7 @@ def masks(owner, pid):
     return {tid: status_field(p, tid, "SigBlk") for p, tid in owner.find(pid)}
 
 
-@test
-def capture_leave_running(place):
+def test_capture_leave_running(place):
     workload = place.workload("--processes", 2, "--idle-child")
     workload.verify()
     owner = place.owner()
@@ -46,8 +44,7 @@ def capture_leave_running(place):
     workload.verify()
 
 
-@test
-def capture_and_restore(place):
+def test_capture_and_restore(place):
     workload = place.workload("--processes", 3, "--idle-child")
     workload.verify()
     pids = [pid for pid, _ in place.owner().find(workload.pid)]
@@ -72,8 +69,7 @@ def capture_and_restore(place):
         workload.ended()
 
 
-@test
-def capture_program_that_never_pauses(place):
+def test_capture_program_that_never_pauses(place):
     workload = place.direct_workload("--memory", "100,5M", "--segments", 2, "--threads", 2)
     workload.verify()
     _, sums = workload.sums()
@@ -92,8 +88,7 @@ def capture_program_that_never_pauses(place):
     check(workload.sums()[1] == sums, "the same memory")
 
 
-@test
-def capture_refused_at_the_end(place):
+def test_capture_refused_at_the_end(place):
     workload = place.workload("--processes", 2)
     post_dump = PostDump(place)
     owner = capture(place, workload, "--action-script", post_dump.script)
@@ -106,9 +101,8 @@ def capture_refused_at_the_end(place):
     workload.verify()
 
 
-@test
-def capture_fails_in_criu(place):
-    """Before CRIU looks at the tasks, and after."""
+def test_capture_fails_in_criu(place):
+    # Before CRIU looks at the tasks, and after.
     workload = place.workload()
     owner = capture(place, workload, "--no-such-option")
     check(owner.ok("wait") != "exit 0", "a wrong option")
@@ -128,9 +122,9 @@ def capture_fails_in_criu(place):
     workload.verify()
 
 
-@fake_only
-def capture_without_room_to_return(place):
-    """Another program has taken the memory meanwhile, and the driver would not try twice."""
+@pytest.mark.fake_only
+def test_capture_without_room_to_return(place):
+    # Another program has taken the memory meanwhile, and the driver would not try twice.
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
     place.machine(gpu)
     workload = place.workload()
@@ -151,8 +145,8 @@ def capture_without_room_to_return(place):
     workload.verify()
 
 
-@fake_only
-def capture_fails_in_driver(place):
+@pytest.mark.fake_only
+def test_capture_fails_in_driver(place):
     workload = place.workload("--processes", 3)
     found = place.owner().find(workload.pid)
     for fault, code in ((f"fail-pid {found[1][0]} checkpoint 2", "cuda-out-of-memory"),
@@ -171,8 +165,8 @@ def capture_fails_in_driver(place):
         owner.ok("free")
 
 
-@fake_only
-def capture_worker_crashes(place):
+@pytest.mark.fake_only
+def test_capture_worker_crashes(place):
     workload = place.workload("--processes", 2)
     owner = place.owner()
     owner.find(workload.pid)
@@ -187,8 +181,7 @@ def capture_worker_crashes(place):
     workload.verify()
 
 
-@test
-def capture_worker_killed_at_the_end(place):
+def test_capture_worker_killed_at_the_end(place):
     workload = place.workload()
     owner = place.owner()
     post_dump = PostDump(place)
@@ -206,8 +199,8 @@ def capture_worker_killed_at_the_end(place):
     workload.verify()
 
 
-@fake_only
-def capture_criu_killed_in_the_hook(place):
+@pytest.mark.fake_only
+def test_capture_criu_killed_in_the_hook(place):
     workload = place.workload()
     owner = place.owner()
     before = masks(owner, workload.pid)
@@ -226,9 +219,9 @@ def capture_criu_killed_in_the_hook(place):
     workload.verify()
 
 
-@fake_only
-def processes_are_saved_at_the_same_time(place):
-    """All their threads run for the driver, and get their masks back if CRIU is killed then."""
+@pytest.mark.fake_only
+def test_processes_are_saved_at_the_same_time(place):
+    # All their threads run for the driver, and get their masks back if CRIU is killed then.
     workload = place.workload("--processes", 3)
     owner = place.owner()
     threads, before = owner.find(workload.pid), masks(owner, workload.pid)
@@ -248,8 +241,7 @@ def processes_are_saved_at_the_same_time(place):
     workload.verify()
 
 
-@test
-def capture_criu_killed_at_the_end(place):
+def test_capture_criu_killed_at_the_end(place):
     workload = place.workload("--processes", 2)
     post_dump = PostDump(place)
     owner = place.owner()
@@ -265,8 +257,7 @@ def capture_criu_killed_at_the_end(place):
     workload.verify()
 
 
-@test
-def capture_owner_killed(place):
+def test_capture_owner_killed(place):
     for group in (False, True):
         workload = place.workload("--processes", 2)
         post_dump = PostDump(place)
@@ -288,9 +279,8 @@ def capture_owner_killed(place):
             fifo.unlink()
 
 
-@test
-def capture_device_left_open(place):
-    """Something of the GPU that CUDA does not know of: said to the owner, in plain words."""
+def test_capture_device_left_open(place):
+    # Something of the GPU that CUDA does not know of: said to the owner, in plain words.
     (place.folder / "dev").mkdir()
     device = place.folder / "dev" / "nvidia-caps"
     # Any device that CRIU can't save will do: that of the loop devices' control.
@@ -305,7 +295,3 @@ def capture_device_left_open(place):
     check(owner.ok("wait") != "exit 0", "the dump fails")
     check("nvidia-caps" in owner.error("cuda-plugin-failed", "result"), "by name")
     workload.verify()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

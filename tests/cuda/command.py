@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """What users run: cuda-checkpoint, and snapshotctl with a program that has device memory."""
 import os
@@ -6,10 +5,10 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import threading
 
-from place import GPU_A, GPU_B, GPU_C, Snapshotctl, fake_only, main, program, test
+import pytest
+from support import GPU_A, GPU_B, GPU_C, Snapshotctl, program
 
 from harness import check, tree, wait_until
 from harness.processes import arguments_of
@@ -18,8 +17,7 @@ from harness.processes import arguments_of
 # cuda-checkpoint
 
 
-@test
-def cli_states_and_actions(place):
+def test_cli_states_and_actions(place):
     workload = place.workload()
     pid = workload.pid
 
@@ -45,8 +43,7 @@ def cli_states_and_actions(place):
     check(answer.stdout == "running\n", "a thread's id does for its process")
 
 
-@test
-def cli_calls_wait_while_suspended(place):
+def test_cli_calls_wait_while_suspended(place):
     workload = place.workload()
     place.cuda_checkpoint("--toggle", "-p", workload.pid)
     os.kill(workload.pid, signal.SIGUSR1)
@@ -55,8 +52,7 @@ def cli_calls_wait_while_suspended(place):
     workload.wait_line("ok 1")
 
 
-@test
-def cli_program_that_never_pauses(place):
+def test_cli_program_that_never_pauses(place):
     workload = place.direct_workload("--memory", "100,5M,30M", "--segments", 2, "--threads", 4,
                                      "--churn")
     launches, sums = workload.sums()
@@ -72,8 +68,7 @@ def cli_program_that_never_pauses(place):
     check(more > launches, "it goes on")
 
 
-@test
-def cli_several_processes(place):
+def test_cli_several_processes(place):
     first, second = place.workload(), place.workload()
     both = f"{first.pid},{second.pid}"
     answer = place.cuda_checkpoint("--get-state", "--pid", both)
@@ -93,8 +88,7 @@ def cli_several_processes(place):
     second.verify()
 
 
-@test
-def cli_errors(place):
+def test_cli_errors(place):
     workload = place.workload()
     for arguments, begin in (
             (("--get-state", "--pid", os.getpid()),
@@ -121,8 +115,7 @@ def cli_errors(place):
     workload.verify()
 
 
-@test
-def cli_help(place):
+def test_cli_help(place):
     for option in ("--help", "-h"):
         answer = place.cuda_checkpoint(option)
         check(answer.returncode == 0 and answer.stderr == "", str(answer))
@@ -131,15 +124,14 @@ def cli_help(place):
             check(word in answer.stdout, word)
 
 
-@test
-def cli_launch_job(place):
+def test_cli_launch_job(place):
     answer = place.cuda_checkpoint("--launch-job", "true", "--toggle")
     check(answer.returncode == 1 and len(answer.stderr.splitlines()) == 1 and
           "610" in answer.stderr, str(answer))
 
 
-@fake_only
-def cli_lock_timeout(place):
+@pytest.mark.fake_only
+def test_cli_lock_timeout(place):
     workload = place.workload()
     place.machine("busy")
     answer = place.cuda_checkpoint("--action", "lock", "--timeout", 50, "--pid", workload.pid)
@@ -152,8 +144,8 @@ def cli_lock_timeout(place):
     workload.verify()
 
 
-@fake_only
-def cli_toggle_is_all_or_nothing(place):
+@pytest.mark.fake_only
+def test_cli_toggle_is_all_or_nothing(place):
     first, second, third = place.workload(), place.workload(), place.workload()
     pids = f"{first.pid},{second.pid},{third.pid}"
     for call in ("lock", "checkpoint"):
@@ -177,8 +169,8 @@ def cli_toggle_is_all_or_nothing(place):
     third.verify()
 
 
-@fake_only
-def cli_failed_state(place):
+@pytest.mark.fake_only
+def test_cli_failed_state(place):
     workload = place.workload()
     place.cuda_checkpoint("--toggle", "--pid", workload.pid)
     place.machine("fail restore 2 failed")
@@ -190,8 +182,8 @@ def cli_failed_state(place):
     check(answer.returncode == 1, str(answer))
 
 
-@fake_only
-def cli_old_drivers(place):
+@pytest.mark.fake_only
+def test_cli_old_drivers(place):
     old = str(pathlib.Path(program("FAKE_CUDA")) / "libcuda-550.so")
     answer = place.cuda_checkpoint("--get-state", "--pid", 1, environment={"STASIS_LIBCUDA": old})
     check(answer.returncode == 1 and answer.stderr.startswith("Insufficient driver") and
@@ -206,15 +198,15 @@ def cli_old_drivers(place):
     workload.verify()
 
 
-@fake_only
-def cli_no_driver(place):
+@pytest.mark.fake_only
+def test_cli_no_driver(place):
     answer = place.cuda_checkpoint("--get-state", "--pid", 1,
                                    environment={"STASIS_LIBCUDA": "/nonexistent/libcuda.so.1"})
     check(answer.returncode == 1 and "Can't load the CUDA driver" in answer.stderr, str(answer))
 
 
-@fake_only
-def cli_device_map(place):
+@pytest.mark.fake_only
+def test_cli_device_map(place):
     place.machine(f"gpu {GPU_A} 1000 0 Fake H200", f"gpu {GPU_B} 1000 1 Fake H200")
     workload = place.workload("--gpus", 2)
     check(workload.gpus() == [GPU_A, GPU_B], "as on the machine")
@@ -240,9 +232,8 @@ def cli_device_map(place):
     workload.verify()
 
 
-@test
-def document_example(place):
-    """toggle, criu dump, criu restore, toggle: as NVIDIA's document does it."""
+def test_document_example(place):
+    # toggle, criu dump, criu restore, toggle: as NVIDIA's document does it.
     workload = place.workload()
     workload.verify()
     answer = place.criu("dump", "-t", workload.pid)
@@ -265,8 +256,8 @@ def document_example(place):
 # snapshotctl: what a checkpoint records of device memory, and what a restore checks
 
 
-@fake_only
-def snapshotctl_gpu_memory(place):
+@pytest.mark.fake_only
+def test_snapshotctl_gpu_memory(place):
     tool = Snapshotctl(place)
     gpus = (f"gpu {GPU_A} 1000 0 Fake H200", f"gpu {GPU_B} 1000 1 Fake H200")
     place.machine(*gpus)
@@ -295,9 +286,9 @@ def snapshotctl_gpu_memory(place):
         tool.run("stop", "one")
 
 
-@fake_only
-def snapshotctl_rehearses_without_the_gpus(place):
-    """There is no room on the GPU for a second copy, and none is needed."""
+@pytest.mark.fake_only
+def test_snapshotctl_rehearses_without_the_gpus(place):
+    # There is no room on the GPU for a second copy, and none is needed.
     tool = Snapshotctl(place)
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
     place.machine(gpu)
@@ -314,8 +305,8 @@ def snapshotctl_rehearses_without_the_gpus(place):
         tool.run("stop", "one")
 
 
-@fake_only
-def snapshotctl_preflight_knows_the_gpus(place):
+@pytest.mark.fake_only
+def test_snapshotctl_preflight_knows_the_gpus(place):
     tool = Snapshotctl(place)
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
     place.machine(gpu)
@@ -336,9 +327,9 @@ def snapshotctl_preflight_knows_the_gpus(place):
         tool.run("stop", "one")
 
 
-@fake_only
-def snapshotctl_gives_up_in_the_driver(place):
-    """CRIU is killed then. That is not what users have to know."""
+@pytest.mark.fake_only
+def test_snapshotctl_gives_up_in_the_driver(place):
+    # CRIU is killed then. That is not what users have to know.
     tool = Snapshotctl(place)
     try:
         tool.start()
@@ -359,7 +350,3 @@ def snapshotctl_gives_up_in_the_driver(place):
         tool.must("checkpoint", "one")
     finally:
         tool.run("stop", "one")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

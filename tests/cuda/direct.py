@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Device memory that leaves by descriptor: everything that can go wrong does.
 
@@ -21,11 +20,13 @@ import subprocess
 import sys
 import time
 
-from place import GPU_A, GPU_B, WAIT, fake_only, main, program, status_field
+import pytest
 from preloaded import Program
+from support import GPU_A, GPU_B, WAIT, program, status_field
 
 from harness import Failure, alive, check, tree, wait_until
 
+pytestmark = pytest.mark.fake_only
 POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
 SYS_PIDFD_GETFD = 438
 NEVER_PAUSES = ("--memory", "100,3M,5M", "--segments", 1, "--threads", 3, "--churn")
@@ -43,8 +44,7 @@ def odd(place, habit, *more, options=()):
     return source
 
 
-@fake_only
-def again_and_again(place):
+def test_again_and_again(place):
     source = never_pauses(place)
     for _ in range(3):
         source.save("--leave-running")
@@ -54,8 +54,7 @@ def again_and_again(place):
         source.verify_sums()
 
 
-@fake_only
-def compressed(place):
+def test_compressed(place):
     source = never_pauses(place)
     for method in ("lz4", "zstd", "auto"):
         source.save("--compress", method)
@@ -75,9 +74,8 @@ def card_of_all():
         card.unlink()
 
 
-@fake_only
-def program_of_another_user(place):
-    """It has neither root's rights nor its files."""
+def test_program_of_another_user(place):
+    # It has neither root's rights nor its files.
     place.folder.chmod(0o755)
     with card_of_all():  # only root can make one
         source = Program(place, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, options=("--user", "nobody"))
@@ -85,10 +83,9 @@ def program_of_another_user(place):
         saved_twice(source)
 
 
-@fake_only
-def user_with_many_pieces(place):
-    """Unless a program has rights, the kernel compares its limit of open files with the number of
-    descriptors that its user has in sockets: those of its memory, and of other programs."""
+def test_user_with_many_pieces(place):
+    # Unless a program has rights, the kernel compares its limit of open files with the number of
+    # descriptors that its user has in sockets: those of its memory, and of other programs.
     place.folder.chmod(0o755)
     with card_of_all():
         first, second = (Program(place, "sh", "-c", "ulimit -Sn 64; exec \"$@\"", "-",
@@ -98,9 +95,8 @@ def user_with_many_pieces(place):
         saved_twice(second)
 
 
-@fake_only
-def monitor_of_wandb(place):
-    """It uses NVML all the time, so the advice names its switch."""
+def test_monitor_of_wandb(place):
+    # It uses NVML all the time, so the advice names its switch.
     monitor = place.folder / "gpu_stats"
     monitor.write_text("#!/bin/sh\nexec 3</dev/nvidia-stand-in\necho ready\nwhile sleep 1; do :; done\n")
     monitor.chmod(0o755)
@@ -111,9 +107,8 @@ def monitor_of_wandb(place):
           "WANDB_X_DISABLE_STATS=true" in done.errors, str(done))
 
 
-@fake_only
-def two_captures_at_once(place):
-    """Of different stores, which don't know of each other: one at most gets the program."""
+def test_two_captures_at_once(place):
+    # Of different stores, which don't know of each other: one at most gets the program.
     source = never_pauses(place)
     for _ in range(5):
         both = [source.start("checkpoint", "--pid", source.pid, "--id", "same", "--leave-running",
@@ -133,9 +128,8 @@ def stopped(pid):
                for tid in os.listdir(f"/proc/{pid}/task"))
 
 
-@fake_only
-def memory_stays_away_while_it_is_copied(place):
-    """CRIU has ended by then, and the other threads of the program run."""
+def test_memory_stays_away_while_it_is_copied(place):
+    # CRIU has ended by then, and the other threads of the program run.
     source = never_pauses(place)
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-continued:stop")
@@ -177,24 +171,21 @@ def fault_capture(source, point, how, *options):
         raise Failure(f"{point} {how} {options}: {failure}") from None
 
 
-@fake_only
-def capture_fails_at_every_point(place):
+def test_capture_fails_at_every_point(place):
     source = never_pauses(place)
     for point in points_of("capture-", "image-", without=("capture-continued", "capture-resumed")):
         for how in ("fail", "kill"):
             fault_capture(source, point, how)
 
 
-@fake_only
-def capture_with_leave_running_fails_at_every_point(place):
+def test_capture_with_leave_running_fails_at_every_point(place):
     source = never_pauses(place)
     for point in points_of("capture-", "image-", without=("capture-committed",)):
         for how in ("fail", "kill"):
             fault_capture(source, point, how, "--leave-running")
 
 
-@fake_only
-def restore_fails_at_every_point(place):
+def test_restore_fails_at_every_point(place):
     source = never_pauses(place)
     source.save()
     for point in points_of("restore-"):
@@ -257,9 +248,8 @@ def kills(place, whole):
         yield VICTIMS[number % len(VICTIMS)], chance.uniform(0, whole)
 
 
-@fake_only
-def capture_survives_kills(place):
-    """At many moments. Nobody may have the only descriptor of the program's memory."""
+def test_capture_survives_kills(place):
+    # At many moments. Nobody may have the only descriptor of the program's memory.
     source = never_pauses(place)
     start = time.monotonic()
     source.save("--leave-running")
@@ -277,9 +267,8 @@ def capture_survives_kills(place):
                 from None
 
 
-@fake_only
-def restore_survives_kills(place):
-    """All of it runs, or nothing of it."""
+def test_restore_survives_kills(place):
+    # All of it runs, or nothing of it.
     source = never_pauses(place)
     source.save()
     start = time.monotonic()
@@ -302,9 +291,8 @@ def restore_survives_kills(place):
 # The driver fails, or does not answer
 
 
-@fake_only
-def capture_with_a_driver_that_fails(place):
-    """Also on the way back: then the memory returns as soon as the driver lets it."""
+def test_capture_with_a_driver_that_fails(place):
+    # Also on the way back: then the memory returns as soon as the driver lets it.
     source = never_pauses(place)
     for call in ("export", "import", "map", "reserve", "create", "lock", "checkpoint"):
         place.machine(f"fail {call} 999")
@@ -323,9 +311,8 @@ def asleep(pid):
     return sum(call in ("35", "230") for call in calls)
 
 
-@fake_only
-def capture_with_a_driver_that_hangs(place):
-    """The time limit counts, whatever the program or the driver does."""
+def test_capture_with_a_driver_that_hangs(place):
+    # The time limit counts, whatever the program or the driver does.
     source = never_pauses(place)
     for call in ("export", "create"):
         place.machine(f"hang {call}")
@@ -343,8 +330,7 @@ def capture_with_a_driver_that_hangs(place):
     source.verify_sums()
 
 
-@fake_only
-def capture_of_a_stopped_program(place):
+def test_capture_of_a_stopped_program(place):
     source = never_pauses(place)
     os.kill(source.pid, signal.SIGSTOP)
     start = time.monotonic()
@@ -358,9 +344,8 @@ def capture_of_a_stopped_program(place):
     source.verify_sums()
 
 
-@fake_only
-def program_that_is_stopped_before_its_memory_returns(place):
-    """It gets its memory when it continues, also if the capture has ended by then."""
+def test_program_that_is_stopped_before_its_memory_returns(place):
+    # It gets its memory when it continues, also if the capture has ended by then.
     source = never_pauses(place)
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-device-memory-saved:stop")
@@ -375,9 +360,8 @@ def program_that_is_stopped_before_its_memory_returns(place):
     source.verify_sums()
 
 
-@fake_only
-def source_that_is_lost_when_it_continues(place):
-    """Others have the memory that its CUDA context needs again. The snapshot is the only copy then."""
+def test_source_that_is_lost_when_it_continues(place):
+    # Others have the memory that its CUDA context needs again. The snapshot is the only copy then.
     source = never_pauses(place)
     place.machine(f"fail-pid {source.pid} restore 2 failed")
     done = source.call("checkpoint", source.name, "--leave-running")
@@ -389,9 +373,8 @@ def source_that_is_lost_when_it_continues(place):
     source.verify_sums()
 
 
-@fake_only
-def memory_that_returns_at_the_second_attempt(place):
-    """The driver has mapped it, and then refuses access to it."""
+def test_memory_that_returns_at_the_second_attempt(place):
+    # The driver has mapped it, and then refuses access to it.
     source = never_pauses(place)
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-device-memory-saved:stop")
@@ -405,9 +388,8 @@ def memory_that_returns_at_the_second_attempt(place):
     source.verify_sums()
 
 
-@fake_only
-def stacks_that_do_not_fit_for_a_while(place):
-    """The program waits for them. Stacks that can't be freed don't prevent a checkpoint."""
+def test_stacks_that_do_not_fit_for_a_while(place):
+    # The program waits for them. Stacks that can't be freed don't prevent a checkpoint.
     source = odd(place, "quiet")
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-device-memory-saved:stop")
@@ -423,8 +405,7 @@ def stacks_that_do_not_fit_for_a_while(place):
     saved_twice(source)
 
 
-@fake_only
-def capture_onto_a_full_disk(place):
+def test_capture_onto_a_full_disk(place):
     store = place.folder / "small"
     store.mkdir()
     source = never_pauses(place)
@@ -447,9 +428,8 @@ def limited(place, limit, *more):
                    program("CUDA_ODD_WORKLOAD"), *more, "quiet")
 
 
-@fake_only
-def few_descriptors(place):
-    """Too few to open those of all pieces once more. What is freed is free all the same."""
+def test_few_descriptors(place):
+    # Too few to open those of all pieces once more. What is freed is free all the same.
     source = limited(place, 64, "--pieces", 40)
     source.verify()
     saved_twice(source)
@@ -462,10 +442,9 @@ def few_descriptors(place):
     check(re.search(r"Max open files +64 ", limits), limits)
 
 
-@fake_only
-def fewer_descriptors_than_pieces(place):
-    """Neither the command nor its helpers may open all pieces at once. CRIU needs more than that, and so
-    does the stand-in to make the memory again."""
+def test_fewer_descriptors_than_pieces(place):
+    # Neither the command nor its helpers may open all pieces at once. CRIU needs more than that, and so
+    # does the stand-in to make the memory again.
     source = odd(place, "quiet", "--pieces", 300)
     source.wrapper = ["prlimit", "--nofile=256"]
     source.must("suspend", source.name)
@@ -503,9 +482,8 @@ def held_memory(pid):
     return sum(seen.values())
 
 
-@fake_only
-def the_driver_gets_memory_back(place):
-    """What is freed after a restore is free, though descriptors had kept it."""
+def test_the_driver_gets_memory_back(place):
+    # What is freed after a restore is free, though descriptors had kept it.
     pieces, size = 300, 2 << 20
     source = odd(place, "quiet", "--pieces", pieces)
     for _ in range(2):
@@ -521,9 +499,8 @@ def the_driver_gets_memory_back(place):
         source.verify()
 
 
-@fake_only
-def memory_is_the_source_s_again_before_the_snapshot_is_complete(place):
-    """What it frees from then on is free."""
+def test_memory_is_the_source_s_again_before_the_snapshot_is_complete(place):
+    # What it frees from then on is free.
     source = odd(place, "quiet")
     running = source.start("checkpoint", source.name, "--leave-running", fault="capture-seal:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
@@ -536,9 +513,8 @@ def memory_is_the_source_s_again_before_the_snapshot_is_complete(place):
     source.verify()
 
 
-@fake_only
-def first_memory_during_a_capture(place):
-    """The way to save it was chosen before. The capture begins again with another one."""
+def test_first_memory_during_a_capture(place):
+    # The way to save it was chosen before. The capture begins again with another one.
     source = odd(place, "grows", "--size", 1)
     running = source.start("checkpoint", source.name, fault="capture-stage:stop")
     attempts = 0
@@ -556,8 +532,7 @@ def first_memory_during_a_capture(place):
     source.verify()
 
 
-@fake_only
-def suspend_with_first_memory(place):
+def test_suspend_with_first_memory(place):
     source = odd(place, "grows", "--size", 1)
     running = source.start("suspend", source.name, fault="suspend-begun:stop")
     wait_until(lambda: stopped(running.pid), "the stop")
@@ -568,9 +543,8 @@ def suspend_with_first_memory(place):
     source.verify()
 
 
-@fake_only
-def gpu_without_room_for_a_context(place):
-    """The program can see it, and has no memory there that would have to be copied."""
+def test_gpu_without_room_for_a_context(place):
+    # The program can see it, and has no memory there that would have to be copied.
     gpus = [f"gpu {GPU_A} 143771 0 Fake H200", f"gpu {GPU_B} 0 1 Fake H200"]
     place.machine(*gpus)
     source = never_pauses(place)
@@ -579,9 +553,8 @@ def gpu_without_room_for_a_context(place):
     source.verify_sums()
 
 
-@fake_only
-def gpu_that_does_not_admit_the_worker(place):
-    """The program learns nothing of it if it is to go on."""
+def test_gpu_that_does_not_admit_the_worker(place):
+    # The program learns nothing of it if it is to go on.
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
     place.machine(gpu)
     source = never_pauses(place)
@@ -614,9 +587,8 @@ def path_of(source, snapshot):
     return source.must("inspect", snapshot["id"])["cuda"]["processes"][0]["memory_path"]
 
 
-@fake_only
-def driver_whose_functions_have_two_addresses(place):
-    """Only some of them could be replaced, so none is, and the driver moves the memory."""
+def test_driver_whose_functions_have_two_addresses(place):
+    # Only some of them could be replaced, so none is, and the driver moves the memory.
     for variable, path in (("OTHER=1", "direct"), ("FAKE_CUDA_STUBS=1", "staged")):
         source = odd(place, "quiet", options=("--env", variable))
         taken = source.save("--leave-running")
@@ -624,9 +596,8 @@ def driver_whose_functions_have_two_addresses(place):
         source.verify()
 
 
-@fake_only
-def driver_that_exports_no_memory(place):
-    """As in virtual machines with a part of a GPU. The program works as without the library."""
+def test_driver_that_exports_no_memory(place):
+    # As in virtual machines with a part of a GPU. The program works as without the library.
     place.machine("fail shareable 801")
     source = never_pauses(place)
     check(path_of(source, source.save()) == "staged", "the driver moves the memory")
@@ -634,9 +605,8 @@ def driver_that_exports_no_memory(place):
     source.verify_sums()
 
 
-@fake_only
-def driver_alone_after_a_capture(place):
-    """It would save the program, and could not restore it."""
+def test_driver_alone_after_a_capture(place):
+    # It would save the program, and could not restore it.
     source = odd(place, "quiet")
     for _ in range(2):
         done = place.cuda_checkpoint("--toggle", "--pid", source.pid)
@@ -651,8 +621,7 @@ def driver_alone_after_a_capture(place):
     source.verify()
 
 
-@fake_only
-def programs_without_cuda_notice_nothing(_place):
+def test_programs_without_cuda_notice_nothing():
     look = ("import os; print(sorted(os.listdir('/proc/self/fd')), os.listdir('/proc/self/task') =="
             "[str(os.getpid())]); import ctypes; print(ctypes.CDLL(None).getppid() == os.getppid());"
             "os.abort() if os.fork() == 0 else print(os.wait()[1]); exit(7)")
@@ -679,9 +648,8 @@ OTHER_RULES = {
 }
 
 
-@fake_only
-def the_driver_answers_as_ever(place):
-    """Also to wrong arguments, and however the program finds its functions."""
+def test_the_driver_answers_as_ever(place):
+    # Also to wrong arguments, and however the program finds its functions.
     for bind_now in ({}, {"LD_BIND_NOW": "1"}):
         for library, expected in ((False, set()), (True, OTHER_RULES)):
             _, output, _ = run_with(library, [program("CUDA_DRIVER_RULES")],
@@ -691,23 +659,20 @@ def the_driver_answers_as_ever(place):
             check("\n1.." in output and different == expected, f"library {library}: {output}")
 
 
-@fake_only
-def processes_open_memory_of_each_other(place):
-    """At the same time: neither may wait for the other with a lock held."""
+def test_processes_open_memory_of_each_other(place):
+    # At the same time: neither may wait for the other with a lock held.
     done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "swaps"], FAKE_CUDA_CONFIG=str(place.config),
                     LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "", ""), str(done))
 
 
-@fake_only
-def handles_from_before(place):
-    """A handle of CUDA IPC is as good after a restore."""
+def test_handles_from_before(place):
+    # A handle of CUDA IPC is as good after a restore.
     saved_twice(odd(place, "opens"))
 
 
-@fake_only
-def library_that_nobody_else_sees(place):
-    """Python loads libraries so. They get the same functions as everybody."""
+def test_library_that_nobody_else_sees(place):
+    # Python loads libraries so. They get the same functions as everybody.
     path = pathlib.Path(program("CUDA_ODD_WORKLOAD")).with_name("cuda-loaded.so")
     find = ("import ctypes, sys; loaded = ctypes.CDLL(sys.argv[1]); loaded.loaded_find.restype = ctypes.c_void_p;"
             "print(loaded.loaded_find(b'cuMemAlloc_v2') =="
@@ -717,9 +682,8 @@ def library_that_nobody_else_sees(place):
     check(done == (0, "True\n", ""), str(done))
 
 
-@fake_only
-def libraries_are_loaded_while_functions_are_looked_up(place):
-    """The linker still writes to the pages where the library replaces functions."""
+def test_libraries_are_loaded_while_functions_are_looked_up(place):
+    # The linker still writes to the pages where the library replaces functions.
     done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "loads"], FAKE_CUDA_CONFIG=str(place.config),
                     LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "", ""), str(done))
@@ -738,10 +702,9 @@ def saved_twice(source):
     source.verify()
 
 
-@fake_only
-def program_that_forks(place):
-    """A thread that is stopped within fork() holds locks that the driver needs. That passes, and nothing
-    may hang."""
+def test_program_that_forks(place):
+    # A thread that is stopped within fork() holds locks that the driver needs. That passes, and nothing
+    # may hang.
     source = odd(place, "forks")
     saved = 0
     for _ in range(10):
@@ -761,9 +724,8 @@ def devices_of(pid):
     return re.findall("/dev/nvidia-[a-z]+", " ".join(files) + pathlib.Path(f"/proc/{pid}/maps").read_text())
 
 
-@fake_only
-def forked_worker(place):
-    """The workers of a PyTorch DataLoader have the parent's devices. CRIU can't save these."""
+def test_forked_worker(place):
+    # The workers of a PyTorch DataLoader have the parent's devices. CRIU can't save these.
     # Any device that can be mapped will do: a loop device without a file.
     mapped = pathlib.Path(f"/dev/nvidia-mapped-{os.getpid()}")
     os.mknod(mapped, 0o600 | stat.S_IFBLK, os.makedev(7, 0))
@@ -783,28 +745,23 @@ def forked_worker(place):
     saved_twice(source)
 
 
-@fake_only
-def program_that_spawns(place):
+def test_program_that_spawns(place):
     saved_twice(odd(place, "spawns"))
 
 
-@fake_only
-def program_whose_threads_end(place):
+def test_program_whose_threads_end(place):
     saved_twice(odd(place, "threads"))
 
 
-@fake_only
-def program_that_jumps_out_of_the_driver(place):
+def test_program_that_jumps_out_of_the_driver(place):
     saved_twice(odd(place, "jumps"))
 
 
-@fake_only
-def program_that_closes_descriptors_first(place):
+def test_program_that_closes_descriptors_first(place):
     saved_twice(odd(place, "closes"))
 
 
-@fake_only
-def program_that_loses_its_descriptors(place):
+def test_program_that_loses_its_descriptors(place):
     source = odd(place, "loses")
     os.kill(source.pid, signal.SIGUSR2)
     source.verify()
@@ -813,8 +770,7 @@ def program_that_loses_its_descriptors(place):
     source.verify()
 
 
-@fake_only
-def huge_pages_do_not_fill_gaps(place):
+def test_huge_pages_do_not_fill_gaps(place):
     source = Program(place, sys.executable, pathlib.Path(__file__).with_name("sparse-workload.py"))
     before = int(status_field(source.pid, source.pid, "RssAnon").split()[0])
     source.save()
@@ -822,7 +778,3 @@ def huge_pages_do_not_fill_gaps(place):
     after = int(status_field(source.pid, source.pid, "RssAnon").split()[0])
     source.verify()
     check(after < before * 1.2, f"{before} KiB before the checkpoint, {after} KiB after the restore")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

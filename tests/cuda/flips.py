@@ -6,7 +6,7 @@ import pytest
 from harness import bitflips, equal, program
 from harness.plugin import needs_root
 
-pytestmark = needs_root
+pytestmark = [needs_root, pytest.mark.fake_only]
 PATHS = {"direct": "direct", "staged": "driver"}  # as a manifest and as --gpu-memory name them
 
 

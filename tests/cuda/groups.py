@@ -1,12 +1,11 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Two workloads whose GPUs wait for each other over TCP, as the members of a group."""
 import json
 import signal
-import sys
 
-from place import fake_only, main, program, status_field, test
+import pytest
 from preloaded import Program
+from support import program, status_field
 
 from harness import alive, check, equal, wait_until
 
@@ -59,8 +58,7 @@ class Pair:
         return [one for one in self.members[0].must("ps")["workloads"] if one["state"] == "running"]
 
 
-@test
-def saved_and_restored_twice(place):
+def test_saved_and_restored_twice(place):
     pair = Pair(place)
     for _ in range(2):
         pair.save()
@@ -69,16 +67,16 @@ def saved_and_restored_twice(place):
         pair.verify()
 
 
-@fake_only
-def sources_continue(place):
+@pytest.mark.fake_only
+def test_sources_continue(place):
     pair = Pair(place)
     for options in ([], [], ["--rehearse"]):
         pair.save("--leave-running", *options)
         pair.verify()
 
 
-@fake_only
-def a_member_fails(place):
+@pytest.mark.fake_only
+def test_a_member_fails(place):
     pair = Pair(place)
     for fault in ("capture-check", "capture-locked", "capture-memory", "capture-frozen", "capture-seal",
                   "image-rename", "capture-published"):
@@ -88,8 +86,8 @@ def a_member_fails(place):
         pair.verify()
 
 
-@fake_only
-def a_member_is_killed(place):
+@pytest.mark.fake_only
+def test_a_member_is_killed(place):
     pair = Pair(place)
     for fault in ("capture-check", "capture-locked", "capture-frozen", "capture-seal", "image-rename"):
         equal(pair.snapshots(), [])
@@ -98,8 +96,8 @@ def a_member_is_killed(place):
         pair.verify()
 
 
-@fake_only
-def a_member_gives_up_in_the_last_step(place):
+@pytest.mark.fake_only
+def test_a_member_gives_up_in_the_last_step(place):
     pair = Pair(place)
     first, late = pair.start_checkpoint(0), pair.start_checkpoint(1, fault="capture-published:stop")
     wait_until(lambda: status_field(late.pid, late.pid, "State")[0] == "T" and len(pair.snapshots()) == 2,
@@ -111,8 +109,8 @@ def a_member_gives_up_in_the_last_step(place):
     pair.verify()
 
 
-@fake_only
-def gc_keeps_a_complete_group(place):
+@pytest.mark.fake_only
+def test_gc_keeps_a_complete_group(place):
     pair = Pair(place)
     for _ in range(3):
         pair.save("--leave-running")
@@ -121,8 +119,8 @@ def gc_keeps_a_complete_group(place):
     equal(pair.snapshots(), ["pair-0@2", "pair-0@3", "pair-1@2"])
 
 
-@fake_only
-def options_have_to_agree(place):
+@pytest.mark.fake_only
+def test_options_have_to_agree(place):
     pair = Pair(place)
     for options in (["--leave-running"], ["--tcp", "close"]):
         results = pair.finish([pair.start_checkpoint(0), pair.start_checkpoint(1, *options)])
@@ -130,8 +128,8 @@ def options_have_to_agree(place):
     pair.verify()
 
 
-@fake_only
-def a_member_is_missing_or_hangs(place):
+@pytest.mark.fake_only
+def test_a_member_is_missing_or_hangs(place):
     pair = Pair(place)
     equal(pair.finish([pair.start_checkpoint(0, "--timeout", 1)])[0].code, "group-timeout")
     hanging = pair.start_checkpoint(1, fault="capture-check:hang")
@@ -143,8 +141,8 @@ def a_member_is_missing_or_hangs(place):
     pair.save("--leave-running")  # the file that is left does not count
 
 
-@fake_only
-def restores_fail_together(place):
+@pytest.mark.fake_only
+def test_restores_fail_together(place):
     pair = Pair(place)
     pair.save("--leave-running")
     pair.save()
@@ -158,7 +156,3 @@ def restores_fail_together(place):
         pair.members[0].settled()
     pair.members[0].must("delete", "pair-1@1")
     equal(pair.members[0].call("restore", "pair-0@1", "--detach").code, "group-incomplete")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

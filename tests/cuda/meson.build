@@ -1,5 +1,3 @@
-fs = import('fs')
-
 cuda_workload = executable('cuda-workload', 'cuda-workload.c', dependencies: [dl],
   override_options: ['b_sanitize=none', 'b_coverage=false', 'b_lundef=false'])
 cuda_owner = executable('cuda-owner', 'owner.c', 'second-path.c', include_directories: source_dir,
@@ -34,20 +32,10 @@ test('cuda-driver-rules', cuda_driver_rules, suite: 'root', protocol: 'tap', tim
   env: {'LD_LIBRARY_PATH': fake_cuda_directory})
 
 foreach name : ['capture', 'command', 'owner', 'paths', 'restore', 'storage']
-  test('cuda-' + name, python, args: [harness_program, files(name + '.py')], protocol: 'tap', timeout: 600,
-    suite: 'root',
+  test('cuda-' + name, python, args: [harness, files(name + '.py'), '--criu', get_option('criu_prefix') / 'criu'],
+    protocol: 'tap', timeout: 600, suite: 'root',
     depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_owner,
-              cuda_workload, stasis_plugin, fake_cuda, fake_nvml, fake_cuda_550],
-    env: {
-      'CUDA_CHECKPOINT': cuda_checkpoint.full_path(),
-      'CRIU': get_option('criu_prefix') / 'criu',
-      'CUDA_DIRECT_WORKLOAD': cuda_direct_workload.full_path(),
-      'CUDA_OWNER': cuda_owner.full_path(),
-      'CUDA_WORKLOAD': cuda_workload.full_path(),
-      'CRIU_PLUGINS': fs.parent(stasis_plugin.full_path()),
-      'FAKE_CUDA': fake_cuda_directory,
-      'SNAPSHOTCTL': snapshotctl.full_path(),
-    })
+              cuda_workload, stasis_plugin, fake_cuda, fake_nvml, fake_cuda_550])
 endforeach
 
 if host_machine.cpu_family() == 'x86_64'
@@ -57,55 +45,28 @@ endif
 
 # Where the preload library is (src/gpumem/).
 if host_machine.cpu_family() == 'x86_64'
-test('cuda-direct', python, args: [harness_program, files('direct.py')], protocol: 'tap', timeout: 900,
+test('cuda-direct', python, args: [harness, files('direct.py')], protocol: 'tap', timeout: 900,
   priority: 30, suite: 'root',
   depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_driver_rules,
-            cuda_loaded, cuda_odd_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml],
-  env: {
-    'CUDA_CHECKPOINT': cuda_checkpoint.full_path(),
-    'CUDA_DIRECT_WORKLOAD': cuda_direct_workload.full_path(),
-    'CUDA_DRIVER_RULES': cuda_driver_rules.full_path(),
-    'CUDA_ODD_WORKLOAD': cuda_odd_workload.full_path(),
-    'FAKE_CUDA': fake_cuda_directory,
-    'GPUMEM_LIBRARY': gpumem_preload.full_path(),
-    'SNAPSHOTCTL': snapshotctl.full_path(),
-  })
+            cuda_loaded, cuda_odd_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 
-test('cuda-ranks', python, args: [harness_program, files('ranks.py')], protocol: 'tap', timeout: 600,
+test('cuda-ranks', python, args: [harness, files('ranks.py')], protocol: 'tap', timeout: 600,
   suite: 'root',
   depends: [snapshotctl, cuda_pair_workload, cuda_rank_workload, gpumem_preload, stasis_plugin, fake_cuda,
-            fake_nvml],
-  env: {
-    'CUDA_PAIR_WORKLOAD': cuda_pair_workload.full_path(),
-    'CUDA_RANK_WORKLOAD': cuda_rank_workload.full_path(),
-    'FAKE_CUDA': fake_cuda_directory,
-    'SNAPSHOTCTL': snapshotctl.full_path(),
-  })
+            fake_nvml])
 
-test('cuda-groups', python, args: [harness_program, files('groups.py')], protocol: 'tap', timeout: 600,
+test('cuda-groups', python, args: [harness, files('groups.py')], protocol: 'tap', timeout: 600,
   suite: 'root',
-  depends: [snapshotctl, cuda_socket_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml],
-  env: {
-    'CUDA_SOCKET_RANK_WORKLOAD': cuda_socket_rank_workload.full_path(),
-    'FAKE_CUDA': fake_cuda_directory,
-    'SNAPSHOTCTL': snapshotctl.full_path(),
-  })
+  depends: [snapshotctl, cuda_socket_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 
 test('cuda-flips', python, args: [harness, files('flips.py')], protocol: 'tap', timeout: 900,
   suite: 'root',
   depends: [snapshotctl, cuda_direct_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 
-test('cuda-suspended', python, args: [harness_program, files('suspended.py')], protocol: 'tap', timeout: 600,
+test('cuda-suspended', python, args: [harness, files('suspended.py')], protocol: 'tap', timeout: 600,
   suite: 'root',
   depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_workload, gpumem_preload, fake_cuda,
-            fake_nvml],
-  env: {
-    'CUDA_CHECKPOINT': cuda_checkpoint.full_path(),
-    'CUDA_DIRECT_WORKLOAD': cuda_direct_workload.full_path(),
-    'CUDA_WORKLOAD': cuda_workload.full_path(),
-    'FAKE_CUDA': fake_cuda_directory,
-    'SNAPSHOTCTL': snapshotctl.full_path(),
-  })
+            fake_nvml])
 endif
 
 test('cuda-containers', python,

@@ -1,19 +1,17 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Owners of a CUDA worker: what it does for them, and what becomes of the workload when the worker, its
 owner or the driver fails."""
 import os
 import pathlib
 import signal
-import sys
 
-from place import GPU_A, GPU_B, Owner, fake_only, main, program, status_field, test
+import pytest
+from support import GPU_A, GPU_B, Owner, program, status_field
 
 from harness import alive, check, tree, wait_until
 
 
-@test
-def worker_find(place):
+def test_worker_find(place):
     workload = place.workload("--processes", 3, "--idle-child")
     owner = place.owner()
     pids = tree(workload.pid)
@@ -29,8 +27,7 @@ def worker_find(place):
     check(not alive(worker), "the worker has ended")
 
 
-@test
-def worker_actions(place):
+def test_worker_actions(place):
     workload = place.workload("--processes", 2)
     owner = place.owner()
     owner.find(workload.pid)
@@ -47,9 +44,8 @@ def worker_actions(place):
     workload.verify()
 
 
-@test
-def worker_inner_tid(place):
-    """Whichever number the driver tells for a process in another pid namespace."""
+def test_worker_inner_tid(place):
+    # Whichever number the driver tells for a process in another pid namespace.
     place.machine("inner-tid")
     workload = place.workload(wrapper=("unshare", "--pid", "--fork", "--mount-proc"))
     owner = place.owner()
@@ -58,8 +54,8 @@ def worker_inner_tid(place):
     check(status_field(pid, tid, "NSpid").split()[-1] != str(tid), "and not the inner number")
 
 
-@fake_only
-def worker_lock_failure_unlocks(place):
+@pytest.mark.fake_only
+def test_worker_lock_failure_unlocks(place):
     workload = place.workload("--processes", 3)
     owner = place.owner()
     found = owner.find(workload.pid)
@@ -73,8 +69,8 @@ def worker_lock_failure_unlocks(place):
     workload.verify()
 
 
-@fake_only
-def worker_checkpoint_failure_goes_back_to_locked(place):
+@pytest.mark.fake_only
+def test_worker_checkpoint_failure_goes_back_to_locked(place):
     workload = place.workload("--processes", 3)
     owner = place.owner()
     found = owner.find(workload.pid)
@@ -86,8 +82,7 @@ def worker_checkpoint_failure_goes_back_to_locked(place):
     workload.verify()
 
 
-@test
-def worker_survives_owner(place):
+def test_worker_survives_owner(place):
     for group in (False, True):
         for steps in (("lock 10000",), ("lock 10000", "checkpoint")):
             workload = place.workload("--processes", 2)
@@ -102,8 +97,7 @@ def worker_survives_owner(place):
             workload.close()
 
 
-@test
-def worker_commit(place):
+def test_worker_commit(place):
     workload = place.workload()
     owner = place.owner()
     owner.find(workload.pid)
@@ -116,8 +110,8 @@ def worker_commit(place):
     workload.verify()
 
 
-@fake_only
-def worker_crash(place):
+@pytest.mark.fake_only
+def test_worker_crash(place):
     for call, steps, ending in (("lock", ("lock 1000",), "roll-back"),
                                 ("checkpoint", ("lock 1000", "checkpoint"), "roll-back"),
                                 ("checkpoint", ("lock 1000", "checkpoint"), "free"),
@@ -138,8 +132,7 @@ def worker_crash(place):
         workload.close()
 
 
-@test
-def worker_killed(place):
+def test_worker_killed(place):
     workload = place.workload()
     owner = place.owner()
     owner.find(workload.pid)
@@ -152,8 +145,8 @@ def worker_killed(place):
     workload.verify()
 
 
-@fake_only
-def worker_hangs(place):
+@pytest.mark.fake_only
+def test_worker_hangs(place):
     workload = place.workload()
     owner = place.owner()
     owner.find(workload.pid)
@@ -170,8 +163,8 @@ def worker_hangs(place):
     workload.verify()
 
 
-@fake_only
-def worker_start_failures(place):
+@pytest.mark.fake_only
+def test_worker_start_failures(place):
     owner = Owner(place)
     place.owners.append(owner)
     place.machine()
@@ -187,8 +180,8 @@ def worker_start_failures(place):
         owner.error(code, "start")
 
 
-@fake_only
-def devices(place):
+@pytest.mark.fake_only
+def test_devices(place):
     place.machine(f"gpu {GPU_A} 1000 3 Fake H200", f"gpu {GPU_B} 2000 1 Other", "persistence",
                   "compute-mode 3")
     owner = place.owner()
@@ -200,7 +193,3 @@ def devices(place):
     place.machine(f"gpu {GPU_A} 1000 3 Fake H200", "fail nvml 9")
     answer = owner.ok("devices")
     check(answer == f"{GPU_A}|Fake H200|1048576000|-1|-1|-1|-1; driver", answer)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

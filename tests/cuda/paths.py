@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Trees whose processes take different device paths, or use different GPUs."""
 import pathlib
-import sys
 
-from place import GPU_A, GPU_B, Owner, captured, fake_only, main, save_to_the_end, test
+import pytest
+from support import GPU_A, GPU_B, Owner, captured, save_to_the_end
 
 from harness import check, children, tree
 
@@ -20,8 +19,7 @@ def owner_of_two_paths(place, second):
     return owner
 
 
-@test
-def two_paths(place):
+def test_two_paths(place):
     workload = place.workload("--processes", 3)
     workload.verify()
     pids = tree(workload.pid)
@@ -44,9 +42,8 @@ def two_paths(place):
     workload.verify()
 
 
-@test
-def two_paths_need_what_they_saved(place):
-    """A path that is not known is refused, and one that misses its file fails the restore."""
+def test_two_paths_need_what_they_saved(place):
+    # A path that is not known is refused, and one that misses its file fails the restore.
     workload, pids = captured(place)
     owner = place.owner()
     answer = owner.error("cuda-path-unknown", "restore-plugin", "-", f"{pids[0]}:second")
@@ -60,9 +57,9 @@ def two_paths_need_what_they_saved(place):
     workload.ended()
 
 
-@fake_only
-def two_paths_are_one_group(place):
-    """What fails on one path is taken back on the other."""
+@pytest.mark.fake_only
+def test_two_paths_are_one_group(place):
+    # What fails on one path is taken back on the other.
     workload = place.workload("--processes", 3)
     pids = tree(workload.pid)
     for index in (0, 1):
@@ -87,9 +84,9 @@ def leaves_of(owner):
             if pathlib.Path(f"/proc/{pid}/comm").read_text().strip() == "cuda-worker"]
 
 
-@fake_only
-def memory_tells_the_gpu_of_a_process(place):
-    """It may have a little on others, too, as ranks often have on the first."""
+@pytest.mark.fake_only
+def test_memory_tells_the_gpu_of_a_process(place):
+    # It may have a little on others, too, as ranks often have on the first.
     gpus = [f"gpu {uuid} 1000 {minor} Fake H200" for minor, uuid in enumerate((GPU_A, GPU_B))]
     place.machine(*gpus)
     workload = place.workload("--processes", 3)
@@ -104,9 +101,9 @@ def memory_tells_the_gpu_of_a_process(place):
     workload.verify()
 
 
-@fake_only
-def each_gpu_has_a_leaf(place):
-    """Processes of different GPUs are moved at the same time, and all or none of them."""
+@pytest.mark.fake_only
+def test_each_gpu_has_a_leaf(place):
+    # Processes of different GPUs are moved at the same time, and all or none of them.
     workload = place.workload("--processes", 3)
     pids = tree(workload.pid)
     owner = place.owner()
@@ -125,9 +122,9 @@ def each_gpu_has_a_leaf(place):
     workload.verify()
 
 
-@fake_only
-def what_cant_be_taken_back_returns_later(place):
-    """One GPU refuses the lock, and another one the way back."""
+@pytest.mark.fake_only
+def test_what_cant_be_taken_back_returns_later(place):
+    # One GPU refuses the lock, and another one the way back.
     workload = place.workload("--processes", 3)
     pids = tree(workload.pid)
     for ending in ("roll-back", "free"):
@@ -140,7 +137,3 @@ def what_cant_be_taken_back_returns_later(place):
         place.machine()
         owner.ok(ending)
         workload.verify()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

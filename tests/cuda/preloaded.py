@@ -7,7 +7,7 @@ import re
 import signal
 import subprocess
 
-from place import WAIT, program
+from support import WAIT, program
 
 from harness import Failure, alive, check, tree, wait_until
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Processes that work together on several GPUs, with memory that they share as NCCL does.
 
@@ -10,13 +9,14 @@ import os
 import pathlib
 import shutil
 import signal
-import sys
 
-from place import GPU_A, GPU_B, GPU_C, fake_only, main, program
+import pytest
 from preloaded import Program
+from support import GPU_A, GPU_B, GPU_C, program
 
 from harness import alive, check, wait_until
 
+pytestmark = pytest.mark.fake_only
 GPU_D = "GPU-dddddddd-0000-4000-8000-000000000004"
 MORE_GPUS = [f"GPU-eeeeeeee-0000-4000-8000-00000000000{number}" for number in range(5, 9)]
 GPUS = [f"gpu {uuid} 143771 {minor} Fake H200"
@@ -41,35 +41,29 @@ def saved_twice(source):
     source.verify()
 
 
-@fake_only
-def two_ranks(place):
+def test_two_ranks(place):
     saved_twice(ranks(place, *NCCL))
 
 
-@fake_only
-def two_ranks_on_one_gpu(place):
+def test_two_ranks_on_one_gpu(place):
     saved_twice(ranks(place, *NCCL, gpus=1, options=["--wait-on-host"]))
 
 
-@fake_only
-def four_ranks(place):
+def test_four_ranks(place):
     saved_twice(ranks(place, *NCCL, count=4, gpus=4, options=("--ahead", 5)))
 
 
-@fake_only
-def eight_ranks(place):
+def test_eight_ranks(place):
     saved_twice(ranks(place, *NCCL, count=8, gpus=8))
 
 
-@fake_only
-def ranks_that_see_one_gpu_each(place):
-    """The others' memory is on GPUs that have no number there, or another one."""
+def test_ranks_that_see_one_gpu_each(place):
+    # The others' memory is on GPUs that have no number there, or another one.
     saved_twice(ranks(place, *NCCL, count=3, gpus=3, options=["--own-gpu"]))
 
 
-@fake_only
-def descriptors_that_are_kept(place):
-    """PyTorch keeps those of segments that it shares, and others take them whenever they like."""
+def test_descriptors_that_are_kept(place):
+    # PyTorch keeps those of segments that it shares, and others take them whenever they like.
     source = ranks(place, "kept", "legacy")
     saved_twice(source)
     source.ask(signal.SIGUSR2, "rounds .*")
@@ -83,9 +77,8 @@ def descriptors_that_are_kept(place):
     saved_twice(source)
 
 
-@fake_only
-def two_gpus_of_one_process(place):
-    """Its threads don't reach the same point together, so some attempts to stop it fail."""
+def test_two_gpus_of_one_process(place):
+    # Its threads don't reach the same point together, so some attempts to stop it fail.
     place.machine(*GPUS[:2])
     source = Program(place, program("CUDA_PAIR_WORKLOAD"))
     source.verify()
@@ -97,9 +90,8 @@ def two_gpus_of_one_process(place):
     source.verify()
 
 
-@fake_only
-def onto_other_gpus(place):
-    """In another order, and only onto GPUs that access each other's memory."""
+def test_onto_other_gpus(place):
+    # In another order, and only onto GPUs that access each other's memory.
     source = ranks(place, *NCCL)
     source.save()
     place.machine(*GPUS[:4], f"apart {GPU_A} {GPU_C}")
@@ -112,9 +104,8 @@ def onto_other_gpus(place):
     source.verify()
 
 
-@fake_only
-def memory_that_cant_return(place):
-    """It is found before anything is touched, and the message has the cure."""
+def test_memory_that_cant_return(place):
+    # It is found before anything is touched, and the message has the cure.
     for way, code, cure in (("multicast", "gpu-memory-multicast", "NCCL_NVLS_ENABLE=0"),
                             ("host", "gpu-memory-host-shared", "NCCL_CUMEM_HOST_ENABLE=0"),
                             ("small", "gpu-memory-ipc-small", "NCCL_CUMEM_ENABLE=0")):
@@ -126,17 +117,15 @@ def memory_that_cant_return(place):
         source.close()
 
 
-@fake_only
-def preflight_knows_what_returns(place):
+def test_preflight_knows_what_returns(place):
     source = ranks(place, *NCCL)
     found = source.must("preflight", source.name)["findings"]
     shared = [each for each in found if each["code"] == "gpu-memory-ranks"]
     check([each["count"] for each in shared] == [2] and "4 pieces" in shared[0]["message"], str(found))
 
 
-@fake_only
-def nccl_without_the_library(place):
-    """The driver can't restore what ranks share, and that can't be seen from outside."""
+def test_nccl_without_the_library(place):
+    # The driver can't restore what ranks share, and that can't be seen from outside.
     library = place.folder / "libnccl.so.2"
     shutil.copy(pathlib.Path(program("FAKE_CUDA")) / "libnvidia-ml.so.1", library)
     place.machine(*GPUS)
@@ -146,9 +135,8 @@ def nccl_without_the_library(place):
     check("nccl-without-library" in [each["code"] for each in found], str(found))
 
 
-@fake_only
-def the_driver_fails_for_one_rank(place):
-    """Then all go on, whichever step it is."""
+def test_the_driver_fails_for_one_rank(place):
+    # Then all go on, whichever step it is.
     source = ranks(place, *NCCL, count=3, gpus=3)
     for call in ("lock", "checkpoint", "tid"):
         place.machine(*GPUS[:3], f"fail-pid {source.pids[-1]} {call} 999")
@@ -161,9 +149,8 @@ def the_driver_fails_for_one_rank(place):
     source.verify()
 
 
-@fake_only
-def a_capture_that_fails(place):
-    """By an error or by SIGKILL: all ranks go on, or all are in the snapshot."""
+def test_a_capture_that_fails(place):
+    # By an error or by SIGKILL: all ranks go on, or all are in the snapshot.
     source = ranks(place, *NCCL)
     for point in ("capture-locked", "capture-device-memory", "capture-frozen", "capture-published"):
         for how in ("", ":kill"):
@@ -176,8 +163,7 @@ def a_capture_that_fails(place):
             source.verify()
 
 
-@fake_only
-def a_restore_gives_up_on_a_driver_that_hangs(place):
+def test_a_restore_gives_up_on_a_driver_that_hangs(place):
     source = ranks(place, *NCCL)
     source.save()
     place.machine(*GPUS[:2], "hang restore")
@@ -189,16 +175,11 @@ def a_restore_gives_up_on_a_driver_that_hangs(place):
     source.verify()
 
 
-@fake_only
-def a_rank_that_ends(place):
-    """The others wait for it on their GPUs for ever: no capture, and nothing hangs."""
+def test_a_rank_that_ends(place):
+    # The others wait for it on their GPUs for ever: no capture, and nothing hangs.
     source = ranks(place, "descriptor", count=3)
     os.kill(source.pids[-1], signal.SIGKILL)
     done = source.call("checkpoint", source.name, "--timeout", 2)
     check(done.status != 0 and done.code, str(done))
     source.settled()
     check(alive(source.pid), "the others are there")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,19 +1,18 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The CRIU plugin in a restore: all processes run with their device memory, or none does."""
 import contextlib
 import os
 import signal
 import subprocess
-import sys
 
-from place import GPU_A, GPU_B, GPU_C, captured, fake_only, main, program, restore, status_field, test
+import pytest
+from support import GPU_A, GPU_B, GPU_C, captured, program, restore, status_field
 
 from harness import Failure, alive, check, tree, wait_until
 
 
-@fake_only
-def restore_fails_in_driver(place):
+@pytest.mark.fake_only
+def test_restore_fails_in_driver(place):
     workload, pids = captured(place, "--processes", 3, "--idle-child")
     for fault, code in ((f"fail-pid {pids[1]} restore 2", "cuda-out-of-memory"),
                         (f"fail-pid {pids[2]} restore 2 failed", "cuda-failed-state"),
@@ -31,9 +30,8 @@ def restore_fails_in_driver(place):
     workload.verify()
 
 
-@test
-def restore_attached(place):
-    """CRIU stays as the parent of what it has restored."""
+def test_restore_attached(place):
+    # CRIU stays as the parent of what it has restored.
     workload, pids = captured(place, "--processes", 2)
     owner = place.owner()
     owner.ok("restore-plugin", "-", *pids)
@@ -46,8 +44,8 @@ def restore_attached(place):
     workload.verify()
 
 
-@fake_only
-def restore_worker_crashes(place):
+@pytest.mark.fake_only
+def test_restore_worker_crashes(place):
     workload, pids = captured(place, "--processes", 2)
     place.machine("crash restore")
     owner = restore(place, pids)
@@ -61,9 +59,9 @@ def restore_worker_crashes(place):
     workload.verify()
 
 
-@fake_only
-def restore_owner_killed(place):
-    """An abandoned restore leaves nothing behind that runs without its GPU state."""
+@pytest.mark.fake_only
+def test_restore_owner_killed(place):
+    # An abandoned restore leaves nothing behind that runs without its GPU state.
     workload, pids = captured(place, "--processes", 2)
     place.machine("hang tid")
     owner = restore(place, pids)
@@ -74,8 +72,8 @@ def restore_owner_killed(place):
     workload.ended()
 
 
-@fake_only
-def restore_onto_other_gpus(place):
+@pytest.mark.fake_only
+def test_restore_onto_other_gpus(place):
     place.machine(f"gpu {GPU_A} 1000 0 Fake H200", f"gpu {GPU_B} 1000 1 Fake H200")
     workload, pids = captured(place, "--processes", 2, "--gpus", 2)
     place.machine(f"gpu {GPU_C} 1000 0 Fake H200", f"gpu {GPU_A} 1000 1 Fake H200")
@@ -94,8 +92,7 @@ def restore_onto_other_gpus(place):
     workload.verify()
 
 
-@test
-def restore_needs_the_plugin(place):
+def test_restore_needs_the_plugin(place):
     workload, pids = captured(place)
     answer = place.criu("restore", "--restore-detached", "-L", place.folder)
     check(answer.returncode != 0 and "Missing required plugin" in place.log("restore"),
@@ -121,9 +118,8 @@ def pid_outside(launcher, inner):
     raise Failure(f"expected process {inner} in {launcher}")
 
 
-@test
-def restore_inside_a_pid_namespace(place):
-    """CRIU and the restored tree live in another pid namespace than the worker."""
+def test_restore_inside_a_pid_namespace(place):
+    # CRIU and the restored tree live in another pid namespace than the worker.
     workload, pids = captured(place, "--processes", 2)
     owner = place.owner()
     owner.ok("restore-plugin", "-", *pids)
@@ -144,9 +140,8 @@ def restore_inside_a_pid_namespace(place):
     os.kill(launcher, signal.SIGKILL)
 
 
-@test
-def plugin_keeps_out_of_the_way(place):
-    """A tree without CUDA, and a CRIU without a worker."""
+def test_plugin_keeps_out_of_the_way(place):
+    # A tree without CUDA, and a CRIU without a worker.
     sleeper = subprocess.Popen(["sleep", "1000"], stdin=subprocess.DEVNULL,
                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
                                start_new_session=True)
@@ -170,7 +165,3 @@ def plugin_keeps_out_of_the_way(place):
         os.kill(sleeper.pid, signal.SIGKILL)
     finally:
         sleeper.kill()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

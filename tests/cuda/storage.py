@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The path "storage": device memory that the driver maps into the GPU worker.
 
@@ -13,15 +12,19 @@ import signal
 import subprocess
 import sys
 
-from place import (GPU_A, GPU_B, GPU_C, Owner, PostDump, Snapshotctl, fake_only, main, program,
-                   save_to_the_end)
+import pytest
+from support import GPU_A, GPU_B, GPU_C, Owner, PostDump, Snapshotctl, program, save_to_the_end
 
 from harness import alive, check, children, tree, wait_until
 
-os.environ["STASIS_CUSTOM_STORAGE"] = "1"
-
+pytestmark = pytest.mark.fake_only
 DRIVER = "driver 13040"
 TWO_GPUS = (DRIVER, f"gpu {GPU_A} 1000 0 Fake H200", f"gpu {GPU_B} 1000 1 Fake H200")
+
+
+@pytest.fixture(autouse=True)
+def custom_storage(monkeypatch):
+    monkeypatch.setenv("STASIS_CUSTOM_STORAGE", "1")
 
 
 def storage_owner(place, directory=None):
@@ -60,8 +63,7 @@ def leaf_of(owner, pid):
     return max(leaves, key=lambda each: len(os.listdir(f"/proc/{each}/task")))
 
 
-@fake_only
-def capture_and_restore(place):
+def test_capture_and_restore(place):
     place.machine(*TWO_GPUS)
     workload, pids = captured(place, "--processes", 3, "--gpus", 2)
     for pid in pids:
@@ -78,8 +80,7 @@ def capture_and_restore(place):
         workload.ended()
 
 
-@fake_only
-def leave_running(place):
+def test_leave_running(place):
     place.machine(*TWO_GPUS)
     workload = place.workload("--processes", 2, "--gpus", 2)
     workload.verify()
@@ -94,8 +95,7 @@ def leave_running(place):
         workload.verify()
 
 
-@fake_only
-def without_criu(place):
+def test_without_criu(place):
     place.machine(*TWO_GPUS)
     workload = place.workload("--processes", 2, "--gpus", 2)
     owner = storage_owner(place)
@@ -109,9 +109,8 @@ def without_criu(place):
     workload.verify()
 
 
-@fake_only
-def older_drivers_stage(place):
-    """Then the path is not taken, and a snapshot that needs it is refused."""
+def test_older_drivers_stage(place):
+    # Then the path is not taken, and a snapshot that needs it is refused.
     place.machine("driver 13000")
     workload = place.workload()
     owner = storage_owner(place)
@@ -126,9 +125,8 @@ def older_drivers_stage(place):
     check("615" in answer, answer)
 
 
-@fake_only
-def gpus_for_one_process(place):
-    """The worker can't have a context beside the program's: the driver stages."""
+def test_gpus_for_one_process(place):
+    # The worker can't have a context beside the program's: the driver stages.
     place.machine(DRIVER)
     workload = place.workload()
     place.machine(DRIVER, "fail context 46")
@@ -142,8 +140,7 @@ def gpus_for_one_process(place):
     workload.verify()
 
 
-@fake_only
-def process_without_memory(place):
+def test_process_without_memory(place):
     place.machine(DRIVER)
     program = ("import ctypes, time; cuda = ctypes.CDLL('libcuda.so.1'); "
                "print('ready' if cuda.cuInit(0) == 0 else 'no driver', flush=True); time.sleep(1000)")
@@ -158,8 +155,7 @@ def process_without_memory(place):
     check(place.state(workload.pid) == "running", "it runs")
 
 
-@fake_only
-def restore_onto_other_gpus(place):
+def test_restore_onto_other_gpus(place):
     place.machine(*TWO_GPUS)
     workload, pids = captured(place, "--processes", 2, "--gpus", 2)
     place.machine(DRIVER, f"gpu {GPU_C} 1000 0 Fake H200", f"gpu {GPU_A} 1000 1 Fake H200")
@@ -175,9 +171,8 @@ def restore_onto_other_gpus(place):
     workload.verify()
 
 
-@fake_only
-def driver_fails(place):
-    """At each step, once and for as long as the first attempts last."""
+def test_driver_fails(place):
+    # At each step, once and for as long as the first attempts last.
     workload = place.workload("--processes", 2)
     pids = tree(workload.pid)
     for call, code in (("checkpoint", "cuda-out-of-memory"), ("complete", "gpu-memory-lost")):
@@ -194,8 +189,7 @@ def driver_fails(place):
         owner.ok("free")
 
 
-@fake_only
-def restore_fails(place):
+def test_restore_fails(place):
     place.machine(DRIVER)
     workload, pids = captured(place, "--processes", 2)
     for call, code in (("restore", "cuda-out-of-memory"), ("complete", "cuda-out-of-memory")):
@@ -224,9 +218,8 @@ def restore_fails(place):
     workload.verify()
 
 
-@fake_only
-def no_space(place):
-    """The bytes are in the worker by then: it puts them back."""
+def test_no_space(place):
+    # The bytes are in the worker by then: it puts them back.
     place.machine(DRIVER)
     workload = place.workload("--processes", 2)
     workload.verify()
@@ -247,9 +240,8 @@ def no_space(place):
         subprocess.run(["umount", small], check=True)
 
 
-@fake_only
-def worker_killed(place):
-    """Before its memory is mapped, and after it was saved, a process gets it back."""
+def test_worker_killed(place):
+    # Before its memory is mapped, and after it was saved, a process gets it back.
     place.machine(DRIVER)
     workload = place.workload("--processes", 2)
     for saved in (False, True):
@@ -267,9 +259,8 @@ def worker_killed(place):
             owner.ok("free")
 
 
-@fake_only
-def worker_killed_in_between(place):
-    """While it has the memory mapped there is no way back, and that is said."""
+def test_worker_killed_in_between(place):
+    # While it has the memory mapped there is no way back, and that is said.
     place.machine(DRIVER)
     workload = place.workload()
     owner = storage_owner(place)
@@ -286,8 +277,7 @@ def worker_killed_in_between(place):
     owner.error("gpu-memory-lost", "roll-back")
 
 
-@fake_only
-def owner_killed(place):
+def test_owner_killed(place):
     place.machine(DRIVER)
     for group in (False, True):
         workload = place.workload("--processes", 2)
@@ -309,9 +299,8 @@ def owner_killed(place):
             fifo.unlink()
 
 
-@fake_only
-def snapshotctl(place):
-    """From `run` to `restore`, with the failures in between that only this path has."""
+def test_snapshotctl(place):
+    # From `run` to `restore`, with the failures in between that only this path has.
     tool = Snapshotctl(place)
     place.machine(*TWO_GPUS)
     try:
@@ -346,7 +335,3 @@ def snapshotctl(place):
         verify(5)
     finally:
         tool.run("stop", "one")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

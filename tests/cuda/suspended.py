@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """snapshotctl suspend and resume, on the stand-in for the driver.
 
@@ -15,12 +14,15 @@ import sys
 import threading
 import types
 
-from place import GPU_A, GPU_B, WAIT, Snapshotctl, fake_only, main, program, status_field
+import pytest
+from support import GPU_A, GPU_B, WAIT, Snapshotctl, program, status_field
 
 from harness import alive, check, tree, wait_until
 from harness.processes import read
 
+pytestmark = pytest.mark.fake_only
 FAULTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
+IPC_WORKLOAD = pathlib.Path(__file__).parent / "ipc-workload.py"
 # The GPU that the stand-in has if no other is named, with less memory, and who uses it.
 GPU = "gpu GPU-fa6e0000-0000-4000-8000-000000000001 1000 0 Fake H200"
 USE = "use GPU-fa6e0000-0000-4000-8000-000000000001"
@@ -100,21 +102,16 @@ class Subject:
         self.tool.run("stop", self.name, "--timeout", "0")
 
 
-def with_subject(*command, **options):
-    def decorate(function):
-        def run(place):
-            subject = Subject(place, *command, **options)
-            try:
-                function(place, subject)
-            finally:
-                subject.close()
-        run.__name__ = function.__name__
-        return fake_only(run)
-    return decorate
+@pytest.fixture(name="subject")
+def running_subject(request, place):
+    """The marker `subject` of a test has the arguments for Subject."""
+    marker = request.node.get_closest_marker("subject", pytest.mark.subject.mark)
+    subject = Subject(place, *marker.args, **marker.kwargs)
+    yield subject
+    subject.close()
 
 
-@with_subject()
-def takes_turns(_place, subject):
+def test_takes_turns(subject):
     for _ in range(3):
         result = subject.suspend()
         check(result["bytes"] >= 35 << 20, str(result))
@@ -129,9 +126,8 @@ def takes_turns(_place, subject):
         check(subject.state() == "running" and not any(subject.files.iterdir()), "nothing is left")
 
 
-@with_subject()
-def suspend_fails_or_is_killed(_place, subject):
-    """At every step; another command may come at once."""
+def test_suspend_fails_or_is_killed(subject):
+    # At every step; another command may come at once.
     check(len(points("suspend-")) > 3, "there are fault points")
     for point in points("suspend-"):
         for how in ("", ":kill"):
@@ -145,8 +141,7 @@ def suspend_fails_or_is_killed(_place, subject):
             check(not any(subject.files.iterdir()), f"{point}{how}: nothing is left")
 
 
-@with_subject()
-def resume_fails_or_is_killed(_place, subject):
+def test_resume_fails_or_is_killed(subject):
     check(len(points("resume-")) > 3, "there are fault points")
     for point in points("resume-"):
         for how in ("", ":kill"):
@@ -161,9 +156,8 @@ def resume_fails_or_is_killed(_place, subject):
             check(not any(subject.files.iterdir()), f"{point}{how}: nothing is left")
 
 
-@with_subject()
-def killed_at_any_moment(_place, subject):
-    """Not only where somebody thought of it."""
+def test_killed_at_any_moment(subject):
+    # Not only where somebody thought of it.
     for number in range(24):
         verb = ("suspend", subject.name, "--to", subject.files)
         if subject.state() == "suspended":
@@ -193,9 +187,8 @@ def names_with_keeper(root, alone):
     return names if alone or "stasis-keeper" in names.values() else None
 
 
-@with_subject()
-def killed_with_its_helpers(_place, subject):
-    """All but the keeper, which is there for this."""
+def test_killed_with_its_helpers(subject):
+    # All but the keeper, which is there for this.
     for point, stays in (("suspend-locked", False), ("suspend-saved", False),
                          ("suspend-settled", True), ("resume-loaded", True),
                          ("resume-ready", True), ("resume-ended", False)):
@@ -216,8 +209,7 @@ def killed_with_its_helpers(_place, subject):
         check(not any(subject.files.iterdir()), f"{point}: nothing is left")
 
 
-@with_subject()
-def what_does_not_go_while_suspended(place, subject):
+def test_what_does_not_go_while_suspended(place, subject):
     subject.expect_refused("not-suspended", "resume", subject.name)
     subject.suspend()
     for verb in ("suspend", "checkpoint", "preflight"):
@@ -236,8 +228,7 @@ def what_does_not_go_while_suspended(place, subject):
     check(not list((place.folder / "store" / ".suspended").iterdir()), "nothing is left")
 
 
-@with_subject()
-def ended_while_suspended(place, subject):
+def test_ended_while_suspended(place, subject):
     subject.suspend()
     os.kill(subject.pid, signal.SIGKILL)
     wait_until(lambda: subject.state() == "ended", "its end")
@@ -249,16 +240,14 @@ def ended_while_suspended(place, subject):
         other.close()
 
 
-@with_subject()
-def needs_room(place, subject):
+def test_needs_room(place, subject):
     gpus = (f"gpu {GPU_A} 1000 0 Fake H200",)
     place.machine(*gpus, f"use {GPU_A} {subject.pid} 900000000")
     subject.expect_refused("suspend-space", "suspend", subject.name, "--to", subject.files, status=3)
     subject.verify()
 
 
-@with_subject()
-def stays_suspended_without_room_on_the_gpu(place, subject):
+def test_stays_suspended_without_room_on_the_gpu(place, subject):
     place.machine(GPU, f"{USE} {subject.pid} 600")
     subject.suspend()
     place.machine(GPU, f"{USE} {os.getpid()} 401")
@@ -274,9 +263,9 @@ def stays_suspended_without_room_on_the_gpu(place, subject):
     subject.verify()
 
 
-@with_subject(memory="driver")
-def suspend_fails_when_others_have_taken_the_gpu(place, subject):
-    """The workload can't continue yet. What the message advises brings it back."""
+@pytest.mark.subject(memory="driver")
+def test_suspend_fails_when_others_have_taken_the_gpu(place, subject):
+    # The workload can't continue yet. What the message advises brings it back.
     place.machine(GPU, f"{USE} {subject.pid} 600", f"{USE} {os.getpid()} 500")
     done = subject.faulted("suspend-saved", "suspend", subject.name)
     for words in ("code: cuda-gpu-taken", "suspend-saved", f"process {os.getpid()} (", "--toggle"):
@@ -292,8 +281,7 @@ def suspend_fails_when_others_have_taken_the_gpu(place, subject):
     subject.verify()
 
 
-@with_subject()
-def suspend_fails_in_the_driver(place, subject):
+def test_suspend_fails_in_the_driver(place, subject):
     # Memory that has been away is not exported any more, so that comes first.
     for line in ("fail export 999", "fail lock 999", "fail checkpoint 999", "crash checkpoint",
                  "busy"):
@@ -305,18 +293,17 @@ def suspend_fails_in_the_driver(place, subject):
         check(subject.state() == "running" and not any(subject.files.iterdir()), line)
 
 
-@with_subject(memory="driver")
-def memory_through_the_driver(_place, subject):
-    """Without the library it lies in the process itself."""
+@pytest.mark.subject(memory="driver")
+def test_memory_through_the_driver(subject):
+    # Without the library it lies in the process itself.
     subject.suspend()
     check(subject.place.state(subject.pid) == "checkpointed", "its CUDA state is saved")
     subject.resume()
     subject.verify()
 
 
-@with_subject(sys.executable, pathlib.Path(__file__).parent / "ipc-workload.py", "--stay",
-              ready="ok")
-def memory_that_processes_share(_place, subject):
+@pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", ready="ok")
+def test_memory_that_processes_share(subject):
     child = tree(subject.pid)[-1]
     for _ in range(2):
         subject.suspend()
@@ -326,17 +313,15 @@ def memory_that_processes_share(_place, subject):
     subject.verify()
 
 
-@with_subject(sys.executable, pathlib.Path(__file__).parent / "ipc-workload.py", "--stay", "--small",
-              ready="ok")
-def small_memory_that_processes_share(_place, subject):
-    """The driver would hang with the process that has opened it, and that has no other memory."""
+@pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", "--small", ready="ok")
+def test_small_memory_that_processes_share(subject):
+    # The driver would hang with the process that has opened it, and that has no other memory.
     subject.expect_refused("gpu-memory-ipc-small", "suspend", subject.name, status=3)
     subject.verify()
 
 
-@with_subject()
-def interrupted(_place, subject):
-    """By Ctrl-C, at any moment: the one or the other."""
+def test_interrupted(subject):
+    # By Ctrl-C, at any moment: the one or the other.
     for number in range(8):
         with subject.started("suspend", subject.name, "--to", subject.files) as command:
             threading.Timer(0.04 * (number + 1), command.send_signal, [signal.SIGINT]).start()
@@ -347,8 +332,7 @@ def interrupted(_place, subject):
         subject.verify()
 
 
-@fake_only
-def trees_of_others(place):
+def test_trees_of_others(place):
     workload = place.workload("--processes", 2)
     tool = Snapshotctl(place)
     with subprocess.Popen(["sleep", "60"]) as sleeper:
@@ -361,9 +345,8 @@ def trees_of_others(place):
     workload.verify()
 
 
-@fake_only
-def a_part_of_a_workload(place):
-    """Its memory is not in its process, so that nothing can save the whole."""
+def test_a_part_of_a_workload(place):
+    # Its memory is not in its process, so that nothing can save the whole.
     subject = Subject(place, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"), *DIRECT)
     other_root = Snapshotctl(types.SimpleNamespace(folder=place.folder / "other", environment=place.environment))
     try:
@@ -386,9 +369,8 @@ def a_part_of_a_workload(place):
         subject.close()
 
 
-@fake_only
-def two_programs_begin_at_once(place):
-    """The slower one lets its own processes run again, and none that the other has saved."""
+def test_two_programs_begin_at_once(place):
+    # The slower one lets its own processes run again, and none that the other has saved.
     subject = Subject(place, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"),
                       "--memory", "5M")
     other_root = Snapshotctl(types.SimpleNamespace(folder=place.folder / "other", environment=place.environment))
@@ -413,8 +395,7 @@ def two_programs_begin_at_once(place):
         subject.close()
 
 
-@fake_only
-def members_outlive_the_first_process(place):
+def test_members_outlive_the_first_process(place):
     workload = place.workload(wrapper=("sh", "-c", '"$@" & wait', "sh"))
     tool = Snapshotctl(place)
     tool.must("suspend", "--pid", workload.process.pid)
@@ -425,8 +406,7 @@ def members_outlive_the_first_process(place):
     workload.verify()
 
 
-@with_subject()
-def another_gpu(place, subject):
+def test_another_gpu(place, subject):
     first = "GPU-fa6e0000-0000-4000-8000-000000000001"
     gpus = (f"gpu {first} 143771 0 Fake H200", f"gpu {GPU_B} 143771 1 Fake H200")
     place.machine(*gpus)
@@ -434,7 +414,3 @@ def another_gpu(place, subject):
     place.machine(*gpus, f"use {first} {os.getpid()} 143771")
     subject.resume("--device-map", f"{first}={GPU_B},{GPU_B}={first}")
     subject.verify()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

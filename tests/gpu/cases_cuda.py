@@ -325,15 +325,18 @@ def case_suite(case, env):
                            "cuda-socket-rank-workload", "stasis_plugin.so")
     if not found:
         return
-    programs = {
+    variables = {
         "CUDA_CHECKPOINT": str(env.cuda_checkpoint), "SNAPSHOTCTL": str(env.snapshotctl),
         "CUDA_OWNER": str(found["cuda-owner"]), "CUDA_WORKLOAD": str(found["cuda-workload"]),
         "CUDA_DIRECT_WORKLOAD": str(found["cuda-direct-workload"]),
         "CUDA_SOCKET_RANK_WORKLOAD": str(found["cuda-socket-rank-workload"]),
-        "CRIU_PLUGINS": str(found["stasis_plugin.so"].parent), "CRIU": str(env.criu)}
+        "CRIU_PLUGINS": str(found["stasis_plugin.so"].parent),
+        # Other packages on the machine bring plugins, which may print or need the usual reporter.
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    # Not `python3 tests/harness`: these tests stay in the namespaces of the machine.
+    pytest = [env.python, "-B", "-m", "pytest", "--tap", "--real", f"--criu={env.criu}"]
     for name in ("command", "owner", "capture", "restore", "paths", "groups"):
-        check_tap(case, case.run([env.python, env.source / f"tests/cuda/{name}.py", "--real"], 240,
-                                 env=programs))
+        check_tap(case, case.run([*pytest, env.source / f"tests/cuda/{name}.py"], 240, env=variables))
 
 
 # --- several processes ---------------------------------------------------------

@@ -21,6 +21,7 @@ def pytest_addoption(parser):
     group.addoption("--build", type=pathlib.Path, default=programs.build, metavar="DIR",
                     help="the build directory whose programs are tested (default: build)")
     group.addoption("--criu", default="criu", metavar="PROGRAM", help="a CRIU, for suites that start one")
+    group.addoption("--real", action="store_true", help="tests/cuda: use the driver of this machine")
     group.addoption("--tap", action="store_true", help="print TAP, a line as each test ends")
 
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the suites of this folder share: the machine as the stand-in driver sees it, workloads, owners of
-CUDA workers, and snapshotctl. They need Python alone, as they also run on machines with GPUs."""
-import argparse
+CUDA workers, and snapshotctl."""
 import json
 import os
 import pathlib
@@ -9,38 +8,37 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from harness import Failure, Report, Skip, check, children, tree, wait_until  # noqa: E402
+from harness import Failure, check, children, programs, tree, wait_until
 
 WAIT = 180
 GPU_A = "GPU-aaaaaaaa-0000-4000-8000-000000000001"
 GPU_B = "GPU-bbbbbbbb-0000-4000-8000-000000000002"
 GPU_C = "GPU-cccccccc-0000-4000-8000-000000000003"
 
-TESTS = []
-REAL = False
+# Paths in the build directory.
+PROGRAMS = {
+    "CRIU_PLUGINS": "src/criu/plugin",
+    "CUDA_CHECKPOINT": "src/suspend/cuda-checkpoint",
+    "CUDA_DIRECT_WORKLOAD": "tests/cuda/cuda-direct-workload",
+    "CUDA_DRIVER_RULES": "tests/cuda/cuda-driver-rules",
+    "CUDA_ODD_WORKLOAD": "tests/cuda/cuda-odd-workload",
+    "CUDA_OWNER": "tests/cuda/cuda-owner",
+    "CUDA_PAIR_WORKLOAD": "tests/cuda/cuda-pair-workload",
+    "CUDA_RANK_WORKLOAD": "tests/cuda/cuda-rank-workload",
+    "CUDA_SOCKET_RANK_WORKLOAD": "tests/cuda/cuda-socket-rank-workload",
+    "CUDA_WORKLOAD": "tests/cuda/cuda-workload",
+    "FAKE_CUDA": "tests/lib/fake-cuda",
+    "GPUMEM_LIBRARY": "src/gpumem/libstasis-gpumem.so",
+    "SNAPSHOTCTL": "src/cli/snapshotctl",
+}
 
 
-def test(function):
-    TESTS.append((function, False))
-    return function
-
-
-def fake_only(function):
-    TESTS.append((function, True))
-    return function
-
-
-def program(name, default=None):
-    path = os.environ.get(name) or default
-    if not path:
-        raise Skip(f"{name} is not set")
-    return path
+def program(name):
+    """An environment variable of that name comes first: GPU machines have no build directory."""
+    return os.environ.get(name) or programs.program(PROGRAMS[name])
 
 
 def status_field(pid, tid, name):
@@ -51,7 +49,7 @@ def status_field(pid, tid, name):
 class Place:
     """A temporary folder, the machine as the stand-in sees it, and everything started in a test."""
 
-    def __init__(self):
+    def __init__(self, criu, real):
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="cuda-suite-"))
         self.config = self.folder / "machine"
         self.config.write_text("")
@@ -60,8 +58,9 @@ class Place:
         self.workloads = []
         self.owners = []
         self.environment = dict(os.environ)
-        self.real = REAL
-        if not REAL:
+        self.criu_program = criu
+        self.real = real
+        if not real:
             self.environment["LD_LIBRARY_PATH"] = program("FAKE_CUDA")
             self.environment["FAKE_CUDA_CONFIG"] = str(self.config)
 
@@ -106,7 +105,7 @@ class Place:
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT)
 
     def criu_command(self, verb, *arguments):
-        return [program("CRIU", shutil.which("criu")), verb, "-v4", "-D", str(self.images),
+        return [self.criu_program, verb, "-v4", "-D", str(self.images),
                 "-o", f"{verb}.log", "--shell-job", *map(str, arguments)]
 
     def log(self, verb):
@@ -336,29 +335,3 @@ class Snapshotctl:
 
     def wait_ready(self):
         wait_until(lambda: "ready" in self.run("logs", "one").stdout, "the workload")
-
-
-def run(function):
-    if os.geteuid() != 0:
-        raise Skip("needs root")
-    place = Place()
-    try:
-        function(place)
-    finally:
-        place.close()
-
-
-def main():
-    global REAL
-    parser = argparse.ArgumentParser(description=sys.modules["__main__"].__doc__)
-    parser.add_argument("--real", action="store_true", help="use the machine's own driver")
-    parser.add_argument("--only", action="append", default=[], help="tests whose name has this")
-    options = parser.parse_args()
-    REAL = options.real
-    tests = [function for function, fake in TESTS
-             if not (fake and REAL) and
-             (not options.only or any(word in function.__name__ for word in options.only))]
-    report = Report(len(tests))
-    for function in tests:
-        report.run(function.__name__.replace("_", " "), run, function)
-    return report.end()
