@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Whether the bed of the container tests is what it says: every runtime starts every kind of
-container, and nothing is left of it, after a crash neither. What it prints is TAP."""
-import argparse
+container, and nothing is left of it, after a crash neither."""
+import contextlib
 import os
 import pathlib
 import re
@@ -10,15 +9,39 @@ import signal
 import subprocess
 import sys
 
-sys.dont_write_bytecode = True
-import bed  # noqa: E402
-import compare  # noqa: E402
-import machine  # noqa: E402
-import net  # noqa: E402
-from bed import Failure, Unavailable  # noqa: E402
-from harness import Report, expect  # noqa: E402
+import bed
+import compare
+import machine
+import net
+import pytest
+from bed import Failure
 
+from harness import expect, program
+from harness.plugin import needs_root
+
+pytestmark = needs_root
+WORKLOAD = program("tests/root/workloads/workload-static")
 USUAL_CAPABILITIES = "00000000a80425fb"
+RUNTIMES = [(version, runtime) for version in bed.VERSIONS for runtime in bed.OCI_RUNTIMES]
+# See Containerd.run().
+USERNS_RUNTIMES = [(version, runtime) for version, runtime in RUNTIMES if runtime == "runc" or version == "2.1"]
+
+
+@pytest.fixture(name="cleanup", scope="module")
+def exit_stack():
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture(name="here", scope="module")
+def closable_bed(cleanup):
+    return cleanup.enter_context(bed.Bed(WORKLOAD))
+
+
+@pytest.fixture(name="image_runtime", scope="module")
+def node_with_containerd(here):
+    node = here.node("images")
+    return node, here.containerd("1.6", "runc", node=node)
 
 
 def process_status(pid):
@@ -38,6 +61,7 @@ def expect_usual_shape(container):
     expect(" /proc/keys " in mounts and " /proc/sys ro," in mounts, "masked paths")
 
 
+@pytest.mark.parametrize("version, oci_runtime", RUNTIMES)
 def test_containers(here, version, oci_runtime):
     node = here.node(f"{version}-{oci_runtime}".replace(".", ""))
     containerd = here.containerd(version, oci_runtime, node=node)
@@ -68,6 +92,7 @@ def test_containers(here, version, oci_runtime):
     terminal.wait_text("/dev/")
 
 
+@pytest.mark.parametrize("version, oci_runtime", RUNTIMES)
 def test_pods(here, version, oci_runtime):
     node = here.node(f"pods-{version}-{oci_runtime}".replace(".", ""))
     containerd = here.containerd(version, oci_runtime, node=node)
@@ -91,13 +116,15 @@ def test_pods(here, version, oci_runtime):
     expect(not beside.alive(), "the pod's containers to end with it")
 
 
-def test_userns(here, version, oci_runtime):
+@pytest.mark.parametrize("version, oci_runtime", USERNS_RUNTIMES)
+def test_user_namespace(here, version, oci_runtime):
     containerd = here.containerd(version, oci_runtime)
     container = containerd.run("busybox", "users", ["sleep", "1000"], userns=True)
     numbers = machine.read(f"/proc/{container.pid}/uid_map").split()
     expect(numbers == ["0", "100000", "65536"], f"mapped users, seen {numbers}")
 
 
+@pytest.mark.parametrize("version, oci_runtime", [(version, "runc") for version in bed.VERSIONS])
 def test_sixty_layers(here, version, oci_runtime):
     containerd = here.containerd(version, oci_runtime, root_length=bed.LONG_ROOT)
     container = containerd.run("sixty-layers", "layers", ["sleep", "1000"])
@@ -115,7 +142,9 @@ def fetch(url, node):
         return None
 
 
-def test_image(here, containerd, node, image):
+@pytest.mark.parametrize("image", ["python", "nginx", "redis", "postgresql"])
+def test_image(image_runtime, image):
+    node, containerd = image_runtime
     options = {"netns": node.path}
     if image == "python":
         container = containerd.run(image, image, ["python3", "-m", "http.server", "8000"], **options)
@@ -149,6 +178,7 @@ def test_two_nodes(here):
     expect(net.http_get("http://127.0.0.1:8080/", pid=server.pid) == "far\n", "the same by process")
 
 
+@pytest.mark.parametrize("oci_runtime", bed.OCI_RUNTIMES)
 def test_podman(here, oci_runtime):
     podman = here.podman(oci_runtime)
     container = podman.run("busybox", "one", ["sh", "-c", "id -u; exec sleep 1000"],
@@ -164,7 +194,7 @@ def test_podman(here, oci_runtime):
     expect(machine.read(f"/proc/{mapped.pid}/uid_map").split()[1] == "100000", "mapped users")
 
 
-def test_compare(here):
+def test_trees_are_compared(here):
     trees = [here.directory / name for name in ("tree1", "tree2")]
     for tree in trees:
         (tree / "folder").mkdir(parents=True)
@@ -190,87 +220,19 @@ def test_compare(here):
         expect(any(word in line for line in seen), f"a difference of {word}, seen {seen}")
 
 
-def crash(workload):
-    """A test that is killed in the middle."""
-    here = bed.Bed(workload)
-    node = here.node("crash")
-    containerd = here.containerd("1.7", "runc", node=node)
-    containerd.run("busybox", "one", ["sleep", "1000"])
-    here.podman("runc").run("busybox", "two", ["sleep", "1000"])
-    try:
-        containerd.cri.run_pod("three").run("busybox", "main", ["sleep", "1000"])
-    except Unavailable:
-        pass
-    print(here.directory, flush=True)
-    os.kill(os.getpid(), signal.SIGKILL)
+def test_nothing_is_left(here, cleanup):
+    # This closes the bed, so all tests that use it come before this one.
+    cleanup.close()
+    expect(not (left := machine.leftovers(here.directory)), f"nothing left behind, seen {left}")
 
 
-def test_crash(workload):
-    done = subprocess.run([sys.executable, __file__, "--crash", "--workload", workload],
+def test_nothing_is_left_of_a_crashed_test():
+    done = subprocess.run([sys.executable, "-B", pathlib.Path(__file__).with_name("bed_crash.py"), WORKLOAD],
                           capture_output=True, text=True, timeout=120, check=False)
     expect(done.returncode == -signal.SIGKILL, f"a crash, seen {done.returncode}: {done.stderr}")
     directory = done.stdout.strip()
     before = machine.leftovers(directory)
     expect(len(before) > 10, f"a lot to be left by the crash, seen {before}")
-    with bed.Bed(workload):
+    with bed.Bed(WORKLOAD):
         left = machine.leftovers(directory)
     expect(not left, f"nothing left of a crashed test, seen {left}")
-
-
-def test_nothing_left(directory):
-    expect(not (left := machine.leftovers(directory)), f"nothing left behind, seen {left}")
-
-
-def all_tests(here):
-    pairs = [(version, runtime) for version in bed.VERSIONS for runtime in bed.OCI_RUNTIMES]
-    for version, runtime in pairs:
-        name = f"containerd {version} with {runtime}"
-        yield name, test_containers, here, version, runtime
-        yield f"{name}: pods", test_pods, here, version, runtime
-        if runtime == "runc" or version == "2.1":  # see Containerd.run()
-            yield f"{name}: user namespace", test_userns, here, version, runtime
-    for version in bed.VERSIONS:
-        yield f"sixty layers in containerd {version}", test_sixty_layers, here, version, "runc"
-    for runtime in bed.OCI_RUNTIMES:
-        yield f"podman with {runtime}", test_podman, here, runtime
-    yield "two nodes", test_two_nodes, here
-    yield "trees are compared", test_compare, here
-
-
-def run_all(workload):
-    with bed.Bed(workload) as here:
-        tests = list(all_tests(here))
-        kinds = ("python", "nginx", "redis", "postgresql")
-        report = Report(len(tests) + len(kinds) + 2)
-        for test in tests:
-            report.run(*test)
-        node = here.node("images")
-        containerd = None
-        for kind in kinds:
-            def test_one(kind=kind):
-                nonlocal containerd
-                containerd = containerd or here.containerd("1.6", "runc", node=node)
-                test_image(here, containerd, node, kind)
-
-            report.run(f"image {kind}", test_one)
-    report.run("nothing is left", test_nothing_left, here.directory)
-    report.run("nothing is left of a crashed test", test_crash, workload)
-    return report.failed
-
-
-def main():
-    build = pathlib.Path(__file__).resolve().parents[2] / "build"
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--workload", default=str(build / "tests/root/workloads/workload-static"))
-    parser.add_argument("--crash", action="store_true", help=argparse.SUPPRESS)
-    arguments = parser.parse_args()
-    if arguments.crash:
-        crash(arguments.workload)
-    if os.geteuid() != 0:
-        print("1..0 # SKIP containers need root")
-        return 0
-    return 1 if run_all(arguments.workload) else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

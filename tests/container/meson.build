@@ -3,7 +3,8 @@
 test(
   'bed',
   python,
-  args: [harness_program, files('bed_selftest.py'), '--workload', workload_static],
+  args: [harness, files('bed_selftest.py')],
+  depends: workload_static,
   suite: 'container',
   protocol: 'tap',
   timeout: 900,
