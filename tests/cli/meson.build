@@ -1,6 +1,8 @@
 make_snapshot = executable('make-snapshot', 'make-snapshot.c', dependencies: [image, store, jansson])
-test('snapshotctl', python, args: [harness, files('test-snapshotctl.py')],
-  depends: [snapshotctl, make_snapshot, manual], protocol: 'tap', suite: 'cli', timeout: 180)
+foreach name : ['snapshotctl', 'doctor', 'usage']
+  test(name, python, args: [harness, files('test-' + name + '.py')],
+    depends: [snapshotctl, make_snapshot, manual], protocol: 'tap', suite: 'cli', timeout: 180)
+endforeach
 test('snapshotctl in a cluster', python, args: [harness, files('test-cluster.py')],
   depends: snapshotctl, protocol: 'tap', suite: 'cli', timeout: 120)
 test('options of the controllers', python, args: [harness, files('test-controllers.py')],
