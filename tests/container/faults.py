@@ -37,7 +37,7 @@ POINTS = HERE.parents[1] / "src/basic/fault-points.def"
 EXIT_DAMAGED = 4
 HOWS = ("fail", "kill")
 # Of a container that is captured: those that a capture passes with --leave-running, and without.
-# tests/cuda/direct.py passes those of device memory.
+# tests/cuda/direct-faults.py passes those of device memory.
 NEVER = {"image-delete", "capture-device-memory", "capture-device-memory-saved",
          "capture-device-memory-stored"}
 ONLY_LEFT, ONLY_ENDED = {"capture-continued", "capture-resumed"}, {"capture-committed"}

@@ -7,9 +7,11 @@ import re
 import signal
 import subprocess
 
-from support import WAIT, program
+from support import WAIT, program, status_field
 
 from harness import Failure, alive, check, tree, wait_until
+
+NEVER_PAUSES = ("--memory", "100,3M,5M", "--segments", 1, "--threads", 3, "--churn")
 
 
 class Done:
@@ -157,3 +159,50 @@ class Program:
                 os.kill(pid, signal.SIGKILL)
             except ProcessLookupError:
                 pass
+
+
+def never_pauses(place, *more):
+    source = Program(place, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, *more)
+    source.verify_sums()
+    return source
+
+
+def odd(place, habit, *more, options=()):
+    source = Program(place, program("CUDA_ODD_WORKLOAD"), *more, habit, options=options)
+    source.verify()
+    return source
+
+
+def stopped(pid):
+    """All threads of a process: each stops when it notices the signal."""
+    return all(status_field(pid, tid, "State").startswith("T")
+               for tid in os.listdir(f"/proc/{pid}/task"))
+
+
+def saved_twice(source):
+    source.save("--leave-running")
+    source.verify()
+    source.save()
+    source.restore()
+    source.verify()
+    source.save("--leave-running")
+    source.verify()
+
+
+def taking_part(running):
+    """Who works for a snapshotctl, by what they do: ids."""
+    found = {"snapshotctl": [running.pid]}
+    for pid in tree(running.pid)[1:]:
+        try:
+            name = pathlib.Path(f"/proc/{pid}/comm").read_text().strip()
+            command = pathlib.Path(f"/proc/{pid}/cmdline").read_bytes()
+            uses_driver = "libcuda.so" in pathlib.Path(f"/proc/{pid}/maps").read_text()
+        except OSError:
+            continue
+        if name in ("stasis-broker", "cuda-worker"):
+            found.setdefault(name, []).append(pid)
+        elif b"criu" in command.split(b"--root")[0]:
+            found.setdefault("criu", []).append(pid)
+        elif uses_driver and name == "snapshotctl":
+            found.setdefault("copier", []).append(pid)
+    return found
