@@ -30,7 +30,7 @@ SOURCE = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(SOURCE / "tests/cluster"))
 import bed  # noqa: E402
 import machine  # noqa: E402
-from place import Daemon  # noqa: E402
+from hosts import Daemon  # noqa: E402
 
 NAMESPACE = "default"
 LABEL = "nvidia.com/checkpoint-source"
@@ -108,7 +108,7 @@ def fill(kubeconfig, pods, on_node):
             range(pods)))
 
 
-def tell_ready(kubeconfig, node):
+def print_ready_pods(kubeconfig, node):
     """A line, with the time, for each pod of the node that becomes ready."""
     ready = set()
     path = f"/api/v1/pods?watch=1&timeoutSeconds=3600&fieldSelector=spec.nodeName%3D{node}"
@@ -121,7 +121,7 @@ def tell_ready(kubeconfig, node):
             print(f"{now:.6f} {name}", flush=True)
 
 
-def say(text):
+def print_progress(text):
     print(f"agent.py: {text}", file=sys.stderr, flush=True)
 
 
@@ -399,7 +399,7 @@ def main():
     if sys.argv[1:2] == ["--inside"]:
         if sys.argv[2] == "fill":
             return fill(sys.argv[3], int(sys.argv[4]), int(sys.argv[5]))
-        return tell_ready(sys.argv[3], sys.argv[4])
+        return print_ready_pods(sys.argv[3], sys.argv[4])
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--bin", required=True, help="a build directory")
     parser.add_argument("--go", help="the program of bench/client-go-agent; built when not given")
@@ -437,14 +437,14 @@ def build_go(options, scratch):
 def run(cluster, options, scratch):
     report = {}
     if options.pods:
-        say("filling the cluster")
+        print_progress("filling the cluster")
         start_kwok(cluster, scratch)
         subprocess.run(inside(cluster, "fill", str(cluster.kubeconfig), str(options.pods),
                               str(options.on_node)), check=True, timeout=1200)
         wait_running(cluster, options.pods)
-    say("memory and idle time")
+    print_progress("memory and idle time")
     measure_memory(cluster, options, scratch, report)
-    say("captures")
+    print_progress("captures")
     measure_latency(cluster, options, scratch, report)
     show(options, report)
     if options.json:

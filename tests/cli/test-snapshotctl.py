@@ -304,7 +304,7 @@ def test_delete_one_and_all(store):
     equal(store.run("delete", "b").stdout, "deleted b@1\n")
 
 
-def test_gc_keeps_what_it_is_told(store):
+def test_gc_keeps_the_requested_number(store):
     for _ in range(4):
         store.make("a")
     equal(store.json("gc")["items"], [])

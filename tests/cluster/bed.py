@@ -32,7 +32,7 @@ import volumes  # noqa: E402
 from api import wait_until  # noqa: E402
 from control import Control  # noqa: E402
 from node import Node  # noqa: E402
-from place import Stopwatch, remove_group  # noqa: E402
+from hosts import Stopwatch, remove_group  # noqa: E402
 from programs import Programs  # noqa: E402
 
 __all__ = ["Cluster", "Failure", "Unavailable", "clean_leftovers", "clusters"]
@@ -199,7 +199,7 @@ class Cluster:
     def list(self, kind, namespace="default", selector=""):
         return self.control.api.list(kind, namespace, selector)
 
-    def said(self, pod, namespace="default", container=None):
+    def logs_so_far(self, pod, namespace="default", container=None):
         """What a container has printed so far, or all of the pod; nothing while it can't be asked."""
         try:
             return self.control.api.log(pod, namespace, container)

@@ -399,7 +399,7 @@ def run(cluster, report):
         report.run(test, cluster, installed)
     if report.failed:
         for pod in cluster.list("pods", NAMESPACE, OPERATOR):
-            print("# " + cluster.said(pod["metadata"]["name"], NAMESPACE)[-6000:].replace("\n", "\n# "))
+            print("# " + cluster.logs_so_far(pod["metadata"]["name"], NAMESPACE)[-6000:].replace("\n", "\n# "))
         print("# " + json.dumps([one.get("status") for one in cluster.list("dckpt", NAMESPACE)]))
 
 

@@ -51,9 +51,9 @@ def listing(_):
 def enter(arguments):
     """A program in the network of the control plane, or on a node."""
     cluster = bed.Cluster.attach(arguments.name)
-    place = cluster.nodes[arguments.node] if arguments.node else cluster.control
+    host = cluster.nodes[arguments.node] if arguments.node else cluster.control
     os.environ["KUBECONFIG"] = str(cluster.kubeconfig)
-    command = place.command(*(arguments.command or ["bash"]))
+    command = host.command(*(arguments.command or ["bash"]))
     os.execvp(command[0], command)
 
 

@@ -8,7 +8,7 @@ import machine
 import rights
 from api import Api, wait_until
 from machine import Failure
-from place import Daemon, Place
+from hosts import Daemon, Host
 
 ADDRESS = "192.168.77.1"
 PORT = 6443
@@ -25,7 +25,7 @@ def pod_range(number):
     return f"10.244.{number}.0/24"
 
 
-class Control(Place):
+class Control(Host):
     def __init__(self, cluster):
         self.cluster = cluster
         self.programs = cluster.programs

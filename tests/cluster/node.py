@@ -9,7 +9,7 @@ import shutil
 import control
 import machine
 from machine import Failure
-from place import Daemon, Place
+from hosts import Daemon, Host
 
 PAUSE = "localhost/pause:1"
 SOCKET = "/run/containerd/containerd.sock"
@@ -29,7 +29,7 @@ echo 1 >/proc/sys/net/ipv4/ip_forward
 """
 
 
-class Node(Place):
+class Node(Host):
     def __init__(self, cluster, number):
         self.cluster = cluster
         self.number = number

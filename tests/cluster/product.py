@@ -208,7 +208,7 @@ def wait_log(cluster, pod, part, namespace=NAMESPACE, timeout=60):
 
     def found():
         nonlocal text
-        text = cluster.said(pod, namespace)
+        text = cluster.logs_so_far(pod, namespace)
         return part in text
 
     try:

@@ -55,12 +55,12 @@ def save(cluster, name, protocol, snapshot=None, namespace=NAMESPACE, **more):
 def expect_restored(cluster, name, model, containers=("main",), namespace=NAMESPACE):
     """It goes on with what the job had, by its own name, and did not begin anew."""
     for container in containers:
-        def said(container=container):
-            text = cluster.said(name, namespace, container)
+        def log_once_running(container=container):
+            text = cluster.logs_so_far(name, namespace, container)
             return text if "running " in text else None
 
         try:
-            log = wait_until(said, f"{name}.{container} to run", 60)
+            log = wait_until(log_once_running, f"{name}.{container} to run", 60)
         except machine.Failure as failure:
             raise machine.Failure(f"{failure}: {events_of(cluster, name, namespace)}; "
                                   f"{cluster.logs(name, namespace, container)!r}") from None

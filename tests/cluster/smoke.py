@@ -14,7 +14,7 @@ import tempfile
 sys.dont_write_bytecode = True
 import bed  # noqa: E402
 import machine  # noqa: E402
-import place  # noqa: E402
+import hosts  # noqa: E402
 from api import wait_until  # noqa: E402
 from bed import Unavailable  # noqa: E402
 from harness import expect  # noqa: E402
@@ -81,7 +81,7 @@ def test_logs(cluster):
     """what a pod says is in its log; a program can be run in it"""
     cluster.apply(pod("talker", ["sh", "-c", "echo said at the start; exec sleep 100000"]))
     cluster.wait_pod("talker")
-    wait_until(lambda: cluster.said("talker") == "said at the start\n", "what the pod said")
+    wait_until(lambda: cluster.logs_so_far("talker") == "said at the start\n", "what the pod said")
     done = cluster.exec("talker", "sh", "-c", "echo out; echo err >&2; exit 3", check=False)
     expect((done.stdout, done.returncode) == ("out\n", 3) and "err" in done.stderr,
            f"the end of the program, seen {done}")
@@ -200,7 +200,7 @@ def test_node_restart(cluster):
     before = container_pid(cluster, "again")
     cluster.nodes["n2"].stop()
     expect(not machine.alive(before), "the container to have ended")
-    expect(not place.group_processes(cluster.nodes["n2"].group), "no process on the node")
+    expect(not hosts.group_processes(cluster.nodes["n2"].group), "no process on the node")
     cluster.nodes["n2"].start()
     cluster.nodes["n2"].join()
     cluster.wait_ready()
@@ -217,7 +217,7 @@ def test_node_restart(cluster):
 def seen_on_machine():
     """What a cluster could leave on a machine."""
     found = {f"mount {line.split()[4]}" for line in machine.read("/proc/self/mountinfo").splitlines()}
-    for root in place.hierarchies():
+    for root in hosts.hierarchies():
         found.update(f"control group {entry}" for entry in root.glob("*") if entry.is_dir())
     for folder in ("/run", "/run/netns", "/run/containerd", "/var/lib", "/var/lib/cni", "/var/log",
                    "/etc", "/etc/cni", "/var/tmp", "/opt", "/var/log/pods"):

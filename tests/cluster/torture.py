@@ -21,7 +21,7 @@ import time
 sys.dont_write_bytecode = True
 import bed  # noqa: E402
 import machine  # noqa: E402
-import place  # noqa: E402
+import hosts  # noqa: E402
 import product  # noqa: E402
 from api import wait_until  # noqa: E402
 from bed import Failure, Unavailable  # noqa: E402
@@ -44,14 +44,14 @@ TOOLS = ("criu", "nsrestore", "snapshot-agent", "snapshotctl", "runc")
 def control_groups(cluster):
     """How many of pods and containers, by their places."""
     names = [re.sub("[0-9a-f]{64}|[0-9a-f-]{36}", "ID", str(path.parent))
-             for root in place.hierarchies()
+             for root in hosts.hierarchies()
              for path in (root / cluster.name).rglob("cgroup.procs")]
     return collections.Counter(name for name in names if "ID" in name)
 
 
 def tools_outside(cluster):
     """What works for an agent and has left its control group: it has mounts of the cluster."""
-    group = place.group_processes(f"/{cluster.name}")
+    group = hosts.group_processes(f"/{cluster.name}")
     return [path.parent for path in pathlib.Path("/proc").glob("[0-9]*/comm")
             if machine.read(path).strip() in TOOLS and int(path.parent.name) not in group and
             cluster.name in machine.read(path.parent / "mountinfo")]
@@ -59,7 +59,7 @@ def tools_outside(cluster):
 
 def leftovers(cluster):
     """What could leak, by name."""
-    processes = place.group_processes(f"/{cluster.name}")
+    processes = hosts.group_processes(f"/{cluster.name}")
     counts = {"processes": len(processes), "processes of tools": len(tools_outside(cluster)),
               "control groups": control_groups(cluster).total()}
     for name, node in cluster.nodes.items():
@@ -148,7 +148,7 @@ class Run:
             self.cluster.kubectl("delete", "--namespace", NAMESPACE, "--wait=false",
                                  "--ignore-not-found", *names)
 
-    def turn(self):
+    def step_cycles(self):
         try:
             self.apply()
             self.remove()
@@ -169,16 +169,16 @@ class Run:
         try:
             while self.over < self.options.cycles:
                 self.fill()
-                self.turn()
+                self.step_cycles()
                 if time.monotonic() - news > NEWS_SECONDS:
                     news = time.monotonic()
-                    self.tell(begin)
+                    self.print_progress(begin)
                 time.sleep(LOOK_SECONDS)
         finally:
             self.trouble.end()
-            self.tell(begin)
+            self.print_progress(begin)
 
-    def tell(self, begin):
+    def print_progress(self, begin):
         states = collections.Counter(cycle.state for cycle in self.active)
         print(f"# {self.over} cycles over, {time.monotonic() - begin:.0f} s, under way "
               f"{dict(states)}; of those over {dict(self.counts)}; {dict(self.trouble.done)}",

@@ -9,7 +9,7 @@ import threading
 import time
 
 import machine
-import place
+import hosts
 from bed import Failure
 from product import NAMESPACE
 
@@ -46,12 +46,12 @@ def is_first(pid):
 
 
 def first_processes(cluster, uid):
-    return [pid for pid in place.group_processes(f"/{cluster.name}")
+    return [pid for pid in hosts.group_processes(f"/{cluster.name}")
             if pod_of_process(pid) == uid and is_first(pid)]
 
 
 def agent_processes(cluster):
-    return [pid for pid in place.group_processes(f"/{cluster.name}")
+    return [pid for pid in hosts.group_processes(f"/{cluster.name}")
             if machine.read(f"/proc/{pid}/comm").strip() == "snapshot-agent" and machine.alive(pid)]
 
 

@@ -139,7 +139,7 @@ def mounts_of_the_manifest(case):
     equal(mounts_seen_by(restored.pid, "/host"), [], "mounts on /host")
 
 
-def links_in_the_place_of_files(case):
+def links_instead_of_files(case):
     """CVE-2026-53489: a symbolic link among the files of a snapshot leads to a file of the host."""
     secret = case.directory / "secret"
     secret.write_text(SECRET)
@@ -221,7 +221,7 @@ def cases():
     yield "crafted: files of the kernel", files_of_the_kernel
     yield "crafted: files that CRIU removes", files_that_criu_removes
     yield "crafted: mounts of the manifest", mounts_of_the_manifest
-    yield "crafted: links in the place of files", links_in_the_place_of_files
+    yield "crafted: links in the place of files", links_instead_of_files
     yield "crafted: devices and images of the manifest", devices_and_images_of_the_manifest
     yield "crafted: namespaces of the images", namespaces_of_the_images
     yield "crafted: names that lead out", names_that_lead_out

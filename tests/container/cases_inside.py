@@ -185,7 +185,7 @@ def mappings_in_disorder(case):
         expect("mappings" in answer.errors, f"expected the reason, seen {answer}")
 
 
-def place_of_page(directory, address):
+def offset_of_page(directory, address):
     """Where a page of process 1 is in pages-1.img."""
     place = {"end": 0}
 
@@ -211,7 +211,7 @@ def code_of_another_kernel(case):
 
     def change(directory):
         craft.change_image(directory, "mm-1.img", look)
-        last = place_of_page(directory, code[0] - 4096) + 4095
+        last = offset_of_page(directory, code[0] - 4096) + 4095
         pages = bytearray((directory / "criu/pages-1.img").read_bytes())
         pages[last] ^= 1
         (directory / "criu/pages-1.img").write_bytes(pages)
@@ -414,7 +414,7 @@ def events_of_the_network(case):
     case.restore(target, "one")
 
 
-def pipes_in_the_place_of_files(case):
+def pipes_instead_of_files(case):
     """Whoever opens one waits for somebody at its other end."""
     volume = case.volume()
     os.mkfifo(volume / "pipe")
@@ -499,7 +499,7 @@ def cases():
     yield "inside: shared memory of others", shared_memory_of_others
     yield "inside: terminals of others", terminals_of_others
     yield "inside: events of the network", events_of_the_network
-    yield "inside: pipes in the place of files", pipes_in_the_place_of_files
+    yield "inside: pipes in the place of files", pipes_instead_of_files
     yield "inside: settings in a user namespace", settings_in_a_user_namespace
     yield "inside: ways of execution", ways_of_execution
     yield "inside: ports of root", ports_of_root

@@ -30,7 +30,7 @@ PRELOADED = {"LD_PRELOAD": "/opt/share/" + pathlib.Path(LIBRARY).name} if LIBRAR
 LIBRARIES = [path for path in ("/lib", "/lib64", "/usr/lib", "/usr/lib64") if os.path.isdir(path)]
 
 
-class Place:
+class Setup:
     def __init__(self, here):
         self.here = here
         self.containerd = here.containerd("2.1", "runc")
@@ -145,30 +145,30 @@ def verify(container, number):
     container.wait_text(f"ok {number}\n")
 
 
-@pytest.fixture(name="place", scope="module")
-def place_in_bed(here):
-    return Place(here)
+@pytest.fixture(name="setup", scope="module")
+def setup_in_bed(here):
+    return Setup(here)
 
 
-def test_captured_and_restored(place):
+def test_captured_and_restored(setup):
     """Device memory goes from one container to another"""
-    source = place.workload()
+    source = setup.workload()
     verify(source, 1)
-    place.must("checkpoint", "--pid", source.pid, "--id", "one")
+    setup.must("checkpoint", "--pid", source.pid, "--id", "one")
     source.wait_gone()
-    target = place.restore("one")
+    target = setup.restore("one")
     verify(target, 2)
     verify(target, 3)
     target.delete()
 
 
-def test_left_running(place):
+def test_left_running(setup):
     """A container that is captured and goes on; two copies of it"""
-    source = place.workload()
+    source = setup.workload()
     verify(source, 1)
-    place.must("checkpoint", "--pid", source.pid, "--id", "kept", "--leave-running")
+    setup.must("checkpoint", "--pid", source.pid, "--id", "kept", "--leave-running")
     verify(source, 2)
-    first, second = place.restore("kept"), place.restore("kept")
+    first, second = setup.restore("kept"), setup.restore("kept")
     verify(first, 2)
     verify(second, 2)
     verify(source, 3)
@@ -176,16 +176,16 @@ def test_left_running(place):
         container.delete()
 
 
-def test_several_processes(place):
+def test_several_processes(setup):
     """Three processes with device memory, one without, and one that was forked from the first"""
-    source = place.workload("--processes", "3", "--idle-child", "--forked-child")
+    source = setup.workload("--processes", "3", "--idle-child", "--forked-child")
     verify(source, 1)
-    place.must("checkpoint", "--pid", source.pid, "--id", "several")
-    target = place.restore("several")
+    setup.must("checkpoint", "--pid", source.pid, "--id", "several")
+    target = setup.restore("several")
     verify(target, 2)
     # And from there once more: the restored tree has ids of its own and others outside.
-    place.must("checkpoint", "--pid", restored_into(target), "--id", "again")
-    target = place.restore("again")
+    setup.must("checkpoint", "--pid", restored_into(target), "--id", "again")
+    target = setup.restore("again")
     verify(target, 3)
     target.delete()
 
@@ -197,60 +197,60 @@ def restored_into(container):
 
 
 @pytest.mark.parametrize("env", [{}, PRELOADED], ids=["staged", "direct"])
-def test_another_gpu(place, gpus, env):
+def test_another_gpu(setup, gpus, env):
     """A container gets its own GPU, although the machine still has the one of the source"""
     if env is None:
         need_library()
     uuid = gpus[0][0].split()[1]
     places = [{"devices": [file], "env": {**env, "FAKE_CUDA_CONFIG": "/own/gpus"},
-               "more_mounts": [(place.own_config(line), "/own", "rbind,ro")]} for line, file in gpus]
-    source = place.workload(**places[0])
-    (place.config / "gpus").write_text("".join(line for line, _ in gpus) + f"use {uuid} {source.pid} 8\n")
+               "more_mounts": [(setup.own_config(line), "/own", "rbind,ro")]} for line, file in gpus]
+    source = setup.workload(**places[0])
+    (setup.config / "gpus").write_text("".join(line for line, _ in gpus) + f"use {uuid} {source.pid} 8\n")
     try:
         verify(source, 1)
-        place.must("checkpoint", "--pid", source.pid, "--id", "moved")
-        target = place.target(**places[1])
-        place.must("restore", "moved", "--container-pid", target.pid)
+        setup.must("checkpoint", "--pid", source.pid, "--id", "moved")
+        target = setup.target(**places[1])
+        setup.must("restore", "moved", "--container-pid", target.pid)
         target.wait_text("restored")
         verify(target, 2)
         target.delete()
     finally:
-        (place.config / "gpus").write_text("")
+        (setup.config / "gpus").write_text("")
 
 
-def test_handed_over(place):
+def test_handed_over(setup):
     """Device memory of a program that preloads the library leaves and returns by descriptor"""
     need_library()
-    source = place.workload("--processes", "2", "--idle-child", env=PRELOADED)
+    source = setup.workload("--processes", "2", "--idle-child", env=PRELOADED)
     verify(source, 1)
     # Saved while device memory is, into the same files.
     content = os.urandom(LARGE_FILE)
     pathlib.Path(f"/proc/{source.pid}/root/large").write_bytes(content)
-    place.must("checkpoint", "--pid", source.pid, "--id", "direct", "--leave-running")
-    equal(place.paths("direct"), ["direct", "direct"])
+    setup.must("checkpoint", "--pid", source.pid, "--id", "direct", "--leave-running")
+    equal(setup.paths("direct"), ["direct", "direct"])
     verify(source, 2)
-    first, second = place.restore("direct"), place.restore("direct")
+    first, second = setup.restore("direct"), setup.restore("direct")
     equal(pathlib.Path(f"/proc/{first.pid}/root/large").read_bytes() == content, True,
           "the container's file is the same")
     verify(first, 2)
     verify(second, 2)
-    place.must("checkpoint", "--pid", restored_into(first), "--id", "direct-again")
-    equal(place.paths("direct-again"), ["direct", "direct"])
-    third = place.restore("direct-again")
+    setup.must("checkpoint", "--pid", restored_into(first), "--id", "direct-again")
+    equal(setup.paths("direct-again"), ["direct", "direct"])
+    third = setup.restore("direct-again")
     verify(third, 3)
     for container in (source, first, second, third):
         container.delete()
 
 
-def test_copies_in_one_network(place):
+def test_copies_in_one_network(setup):
     """Processes that open memory by CUDA IPC find those of their own copy"""
     need_library()
-    source = place.run("/opt/share/" + pathlib.Path(ODD_WORKLOAD).name, "opens", env=PRELOADED)
+    source = setup.run("/opt/share/" + pathlib.Path(ODD_WORKLOAD).name, "opens", env=PRELOADED)
     source.wait_text("ready")
     verify(source, 1)
-    place.must("checkpoint", "--pid", source.pid, "--id", "ipc", "--leave-running")
+    setup.must("checkpoint", "--pid", source.pid, "--id", "ipc", "--leave-running")
     verify(source, 2)
-    copies = [place.restore("ipc", netns=f"/proc/{source.pid}/ns/net") for _ in range(2)]
+    copies = [setup.restore("ipc", netns=f"/proc/{source.pid}/ns/net") for _ in range(2)]
     for number in (2, 3):
         for copy in copies:
             verify(copy, number)
@@ -259,61 +259,61 @@ def test_copies_in_one_network(place):
         container.delete()
 
 
-def test_handed_over_by_users(place):
+def test_handed_over_by_users(setup):
     """The same for a user who is not root, and in a user namespace"""
     need_library()
-    place.device.chmod(0o666)
-    device = (place.device, "/dev/nvidia-stand-in", "bind")
+    setup.device.chmod(0o666)
+    device = (setup.device, "/dev/nvidia-stand-in", "bind")
     for name, options in (("user", {"user": "1000:1000", "no_new_privileges": True}),
                           ("userns", {"userns": True})):
         options["more_mounts"] = [device]
-        source = place.workload(env=PRELOADED, **options)
+        source = setup.workload(env=PRELOADED, **options)
         verify(source, 1)
         # The node that ctr has made for the device is no part of the workload.
-        place.must("checkpoint", "--pid", source.pid, "--id", name, "--exclude", "/var/tmp*")
-        equal(place.paths(name), ["direct"])
-        target = place.target(**options)
-        place.must("restore", name, "--container-pid", target.pid)
+        setup.must("checkpoint", "--pid", source.pid, "--id", name, "--exclude", "/var/tmp*")
+        equal(setup.paths(name), ["direct"])
+        target = setup.target(**options)
+        setup.must("restore", name, "--container-pid", target.pid)
         target.wait_text("restored")
         verify(target, 2)
         target.delete()
 
 
-def test_other_library(place):
+def test_other_library(setup):
     """A target in which the library is missing or another one is refused, and told so"""
     need_library()
-    folder = place.here.directory / "library"
+    folder = setup.here.directory / "library"
     folder.mkdir(mode=0o755)
     library = folder / pathlib.Path(LIBRARY).name
     shutil.copy(LIBRARY, library)
     mount = (folder, "/opt/library", "rbind,ro")
-    source = place.workload(env={"LD_PRELOAD": f"/opt/library/{library.name}"}, more_mounts=[mount])
-    place.must("checkpoint", "--pid", source.pid, "--id", "library")
-    target = place.target(more_mounts=[mount])
+    source = setup.workload(env={"LD_PRELOAD": f"/opt/library/{library.name}"}, more_mounts=[mount])
+    setup.must("checkpoint", "--pid", source.pid, "--id", "library")
+    target = setup.target(more_mounts=[mount])
     for change in (library.unlink, lambda: shutil.copy(WORKLOAD, library)):
         change()
-        done = place.snapshotctl("restore", "library", "--container-pid", target.pid)
+        done = setup.snapshotctl("restore", "library", "--container-pid", target.pid)
         contains(done.stderr, f"/opt/library/{library.name}")
         contains(done.stderr, "code: gpu-memory-library")
     shutil.copy(LIBRARY, library)
-    place.must("restore", "library", "--container-pid", target.pid)
+    setup.must("restore", "library", "--container-pid", target.pid)
     target.wait_text("restored")
     verify(target, 1)
     target.delete()
 
 
-def test_preloaded_by_the_entrypoint(place):
+def test_preloaded_by_the_entrypoint(setup):
     """A command that smart-entrypoint starts hands its device memory over, unless told otherwise"""
     need_library()
     program = "/opt/share/" + pathlib.Path(WORKLOAD).name
     for word, path in (("direct", "direct"), ("driver", "staged"), ("auto", "staged")):
-        source = place.run("/usr/local/lib/stasis/libexec/smart-entrypoint", program,
-                           env={"STASIS_GPU_MEMORY": word}, more_mounts=[place.bundle()])
+        source = setup.run("/usr/local/lib/stasis/libexec/smart-entrypoint", program,
+                           env={"STASIS_GPU_MEMORY": word}, more_mounts=[setup.bundle()])
         source.wait_text("ready")
-        place.must("checkpoint", "--pid", source.pid, "--id", f"started-{word}")
-        equal(place.paths(f"started-{word}"), [path], word)
-    target = place.target(more_mounts=[place.bundle()])
-    place.must("restore", "started-direct", "--container-pid", target.pid)
+        setup.must("checkpoint", "--pid", source.pid, "--id", f"started-{word}")
+        equal(setup.paths(f"started-{word}"), [path], word)
+    target = setup.target(more_mounts=[setup.bundle()])
+    setup.must("restore", "started-direct", "--container-pid", target.pid)
     target.wait_text("restored")
     verify(target, 1)
     target.delete()
@@ -329,21 +329,21 @@ spec:
 """
 
 
-def test_preloaded_by_a_pod(place):
+def test_preloaded_by_a_pod(setup):
     """A pod that is shaped to be saved gets the library from the agent's image, whoever its user is"""
     need_library()
-    manifest = place.here.directory / "pod.yaml"
+    manifest = setup.here.directory / "pod.yaml"
     manifest.write_text(POD)
-    done = place.snapshotctl("shape", "--source", "--manifest", manifest, "--checkpoint-id", "pod",
+    done = setup.snapshotctl("shape", "--source", "--manifest", manifest, "--checkpoint-id", "pod",
                              "--gpu-library", "agent", "--json")
     spec = json.loads(done.stdout)["spec"]["template"]["spec"]
     bring, take = spec["initContainers"]
     variables = {one["name"]: one["value"] for one in spec["containers"][0]["env"]}
-    place.device.chmod(0o666)
-    device = (place.device, "/dev/nvidia-stand-in", "bind")
+    setup.device.chmod(0o666)
+    device = (setup.device, "/dev/nvidia-stand-in", "bind")
 
     def control():
-        folder = place.here.directory / place.here.next_name("control")
+        folder = setup.here.directory / setup.here.next_name("control")
         folder.mkdir()
         folder.chmod(0o777)
         return [device, (folder, "/snapshot-control", "rbind")]
@@ -351,60 +351,60 @@ def test_preloaded_by_a_pod(place):
     mounts = control()
     agent = (LIBRARY, "/usr/local/libexec/stasis/" + pathlib.Path(LIBRARY).name, "bind,ro")
     busybox = (shutil.which("busybox"), "/usr/bin/busybox", "bind,ro")
-    place.run_once([*mounts, agent, busybox], bring, "65534:65534")
-    place.run_once(mounts, take, "1000:1000")
+    setup.run_once([*mounts, agent, busybox], bring, "65534:65534")
+    setup.run_once(mounts, take, "1000:1000")
     equal(sorted(path.name for path in pathlib.Path(mounts[1][0]).iterdir()),
           [pathlib.Path(LIBRARY).name])
-    source = place.workload(env={"LD_PRELOAD": variables["LD_PRELOAD"]}, more_mounts=mounts,
+    source = setup.workload(env={"LD_PRELOAD": variables["LD_PRELOAD"]}, more_mounts=mounts,
                             user="1000:1000")
-    place.must("checkpoint", "--pid", source.pid, "--id", "pod", "--exclude", "/var/tmp*")
-    equal(place.paths("pod"), ["direct"])
-    target = place.target(more_mounts=control(), user="1000:1000")
-    place.must("restore", "pod", "--container-pid", target.pid)
+    setup.must("checkpoint", "--pid", source.pid, "--id", "pod", "--exclude", "/var/tmp*")
+    equal(setup.paths("pod"), ["direct"])
+    target = setup.target(more_mounts=control(), user="1000:1000")
+    setup.must("restore", "pod", "--container-pid", target.pid)
     target.wait_text("restored")
     verify(target, 1)
     target.delete()
 
 
-def test_preloaded_where_it_works(place):
+def test_preloaded_where_it_works(setup):
     """In an image whose C library does not take the library, the command starts without it"""
     need_library()
-    folder = place.here.directory / "loader"
+    folder = setup.here.directory / "loader"
     folder.mkdir(mode=0o755)
     loader = folder / "ld-linux-x86-64.so.2"
     loader.write_text("#!/bin/sh\nexit 1\n")
     loader.chmod(0o755)
-    container = place.run(
+    container = setup.run(
         "/usr/local/lib/stasis/libexec/smart-entrypoint", "/bin/sh", "-c", "echo with:$LD_PRELOAD.; sleep 1000",
-        env={"STASIS_GPU_MEMORY": "direct"}, more_mounts=[place.bundle(), (folder, "/lib64", "rbind,ro")])
+        env={"STASIS_GPU_MEMORY": "direct"}, more_mounts=[setup.bundle(), (folder, "/lib64", "rbind,ro")])
     container.wait_text("with:.")
     container.wait_text("the C library of this image does not take")
     container.delete()
 
 
-def test_restored_by_itself(place):
+def test_restored_by_itself(setup):
     """A privileged container restores device memory into itself, with the driver that it sees"""
     for name, environment in (("own", None), ("own-direct", PRELOADED)):
-        source = place.workload(env=environment)
+        source = setup.workload(env=environment)
         verify(source, 1)
-        place.must("checkpoint", "--pid", source.pid, "--id", name)
-        equal(place.paths(name), ["direct" if environment else "staged"])
-        (place.store / name / "checkpoint.done").write_text('{"success": true}')
-        target = place.run("/usr/local/lib/stasis/libexec/restore-entrypoint", privileged=True,
+        setup.must("checkpoint", "--pid", source.pid, "--id", name)
+        equal(setup.paths(name), ["direct" if environment else "staged"])
+        (setup.store / name / "checkpoint.done").write_text('{"success": true}')
+        target = setup.run("/usr/local/lib/stasis/libexec/restore-entrypoint", privileged=True,
                            seccomp=False, env={"DYN_CHECKPOINT_HASH": name},
-                           more_mounts=[place.bundle(),
-                                        (place.store, "/checkpoints", "rbind,ro")])
+                           more_mounts=[setup.bundle(),
+                                        (setup.store, "/checkpoints", "rbind,ro")])
         target.wait_text("restored; process")
         verify(target, 2)
         target.delete()
 
 
-def test_failures(place):
+def test_failures(setup):
     """A capture that fails leaves the container's GPU state as it was"""
     for environment, more in ((None, ()), (PRELOADED, ("device-memory", "device-memory-saved"))):
-        source = place.workload(env=environment)
+        source = setup.workload(env=environment)
         for fault in ("locked", "frozen", "rootfs", "publish", *more):
-            done = place.snapshotctl("checkpoint", "--pid", source.pid, "--id", "never",
+            done = setup.snapshotctl("checkpoint", "--pid", source.pid, "--id", "never",
                                      fault="capture-" + fault)
             if done.returncode == 0:
                 raise Skip("this build has no fault points")
@@ -413,20 +413,20 @@ def test_failures(place):
         source.delete()
 
 
-def test_failed_restores(place):
+def test_failed_restores(setup):
     """A restore that fails with the GPU in the middle is undone; the next one succeeds"""
     for name, environment, more in (("hard", None, ()),
                                     ("hard-direct", PRELOADED, ("restore-device-memory",))):
-        source = place.workload(env=environment)
+        source = setup.workload(env=environment)
         verify(source, 1)
-        place.must("checkpoint", "--pid", source.pid, "--id", name)
-        target = place.target()
+        setup.must("checkpoint", "--pid", source.pid, "--id", name)
+        target = setup.target()
         for fault in ("restore-restored", "restore-resumed", "nsrestore-release", *more):
-            done = place.snapshotctl("restore", name, "--container-pid", target.pid, fault=fault)
+            done = setup.snapshotctl("restore", name, "--container-pid", target.pid, fault=fault)
             if done.returncode == 0:
                 raise Skip("this build has no fault points")
             equal(target.alive(), True, "the target lives")
-        place.must("restore", name, "--container-pid", target.pid)
+        setup.must("restore", name, "--container-pid", target.pid)
         target.wait_text("restored")
         verify(target, 2)
         target.delete()

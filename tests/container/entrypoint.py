@@ -24,7 +24,7 @@ while :; do sleep 0.1; done
 """
 
 
-class Place:
+class Setup:
     def __init__(self, here):
         self.here = here
         self.containerd = here.containerd("2.1", "runc")
@@ -132,22 +132,22 @@ def status_of(container):
     return int(told[1]) if told else done.returncode
 
 
-@pytest.fixture(name="place", scope="module")
-def place_in_bed(here):
-    return Place(here)
+@pytest.fixture(name="setup", scope="module")
+def setup_in_bed(here):
+    return Setup(here)
 
 
-def test_status_zero(place):
+def test_status_zero(setup):
     """The restored program's end is the container's: 0"""
-    container, _ = place.restored("--wait", "120")
+    container, _ = setup.restored("--wait", "120")
     container.kill(signal.SIGUSR1)
     says(container, "heard USR1")
     equal(status_of(container), 0, "status")
 
 
-def test_signals_in_status_out(place):
+def test_signals_in_status_out(setup):
     """Signals of the runtime reach the restored program, and its status is the container's"""
-    container, _ = place.restored()
+    container, _ = setup.restored()
     container.kill(signal.SIGHUP)
     container.wait_text("heard HUP")
     equal(container.alive(), True, "goes on")
@@ -156,18 +156,18 @@ def test_signals_in_status_out(place):
     equal(status_of(container), 7, "status")
 
 
-def test_ended_by_a_signal(place):
+def test_ended_by_a_signal(setup):
     """A restored program that a signal ends: 128 and its number"""
-    container, first = place.restored("/bin/never")
+    container, first = setup.restored("/bin/never")
     os.kill(first, signal.SIGKILL)
     equal(status_of(container), 128 + signal.SIGKILL, "status")
 
 
-def test_ends_at_once(place):
+def test_ends_at_once(setup):
     """A restored program that ends before it was given away is no lost restore"""
-    snapshot = place.snapshot()
-    container = place.wait("--wait", "120")
-    restore = place.start("restore", snapshot, "--container-pid", container.pid,
+    snapshot = setup.snapshot()
+    container = setup.wait("--wait", "120")
+    restore = setup.start("restore", snapshot, "--container-pid", container.pid,
                           fault="restore-resumed:stop")
     try:
         machine.wait_until(lambda: status_line(restore.pid, "State")[:1] != ["R"] and
@@ -186,45 +186,45 @@ def test_ends_at_once(place):
     equal(status_of(container), 0, "status")
 
 
-def test_orphans_are_reaped(place):
+def test_orphans_are_reaped(setup):
     """What a probe leaves behind is not taken for a restore, and is reaped"""
-    container = place.wait("--wait", "120")
+    container = setup.wait("--wait", "120")
     container.exec("sh", "-c", "sh -c 'sleep 0.3; exit 3' & exit 0")
     machine.wait_until(lambda: not children(container.pid), "the orphan to be gone")
     equal(container.alive(), True, "still waits")
-    place.restore(container)
+    setup.restore(container)
     container.exec("sh", "-c", "sh -c 'sleep 0.3; exit 3' & exit 0")
     machine.wait_until(lambda: len(children(container.pid)) == 1, "the second one to be gone")
     container.kill()
     equal(status_of(container), 7, "status")
 
 
-def test_nothing_for_others_to_reap(place):
+def test_nothing_for_others_to_reap(setup):
     """A target that reaps nothing keeps no zombie of a restore"""
-    container = place.containerd.run("busybox", "sleeper", ["sleep", "1000"])
-    place.must("restore", place.snapshot(), "--container-pid", container.pid)
+    container = setup.containerd.run("busybox", "sleeper", ["sleep", "1000"])
+    setup.must("restore", setup.snapshot(), "--container-pid", container.pid)
     equal(children(container.pid), [restored_into(container)], "children")
     container.delete()
 
 
-def test_undone_restore(place):
+def test_undone_restore(setup):
     """A restore that fails and is undone is none; the next one counts"""
-    container = place.wait("--wait", "120")
-    _, status = place.run("restore", place.snapshot(), "--container-pid", container.pid,
+    container = setup.wait("--wait", "120")
+    _, status = setup.run("restore", setup.snapshot(), "--container-pid", container.pid,
                           fault="restore-resumed")
     if status == 0:
         raise Skip("this build has no fault points")
     equal(container.alive(), True, "still waits")
-    place.restore(container)
+    setup.restore(container)
     container.kill()
     equal(status_of(container), 7, "status")
 
 
-def test_restore_across_the_timeout(place):
+def test_restore_across_the_timeout(setup):
     """A restore that is under way when the time is over is waited for"""
-    snapshot = place.snapshot()
-    container = place.wait("--wait", "1", "/bin/never")
-    restore = place.start("restore", snapshot, "--container-pid", container.pid,
+    snapshot = setup.snapshot()
+    container = setup.wait("--wait", "1", "/bin/never")
+    restore = setup.start("restore", snapshot, "--container-pid", container.pid,
                           fault="restore-resumed:stop")
     try:
         machine.wait_until(lambda: status_line(restore.pid, "State")[:1] == ["T"] or
@@ -244,10 +244,10 @@ def test_restore_across_the_timeout(place):
     equal(status_of(container), 7, "status")
 
 
-def test_timeout_before_the_first_change(place):
+def test_timeout_before_the_first_change(setup):
     """The time is over while a restore still checks the snapshot: the command runs, and stays alone"""
-    container = place.wait("--wait", "2", "sh", "-c", "echo cold; exec sleep 1000")
-    restore = place.start("restore", place.snapshot(), "--container-pid", container.pid,
+    container = setup.wait("--wait", "2", "sh", "-c", "echo cold; exec sleep 1000")
+    restore = setup.start("restore", setup.snapshot(), "--container-pid", container.pid,
                           fault="restore-check:stop")
     try:
         machine.wait_until(lambda: status_line(restore.pid, "State")[:1] == ["T"] or
@@ -268,9 +268,9 @@ def age(pid):
     return float(machine.read("/proc/uptime").split()[0]) - ticks / os.sysconf("SC_CLK_TCK")
 
 
-def test_told_to_end(place):
+def test_termination_request(setup):
     """An end that is asked for while it waits"""
-    container = place.wait("sleep", "1000", env={"RESTORE_WAIT_TIMEOUT": "0"})
+    container = setup.wait("sleep", "1000", env={"RESTORE_WAIT_TIMEOUT": "0"})
     container.wait_text("waiting for")
     container.kill(signal.SIGTERM)
     equal(status_of(container), 128 + signal.SIGTERM, "status")
@@ -281,26 +281,26 @@ def test_told_to_end(place):
 UNTIL_READ = "until [ -e /seen/all ]; do sleep 0.1; done"
 
 
-def test_timeout(place):
+def test_timeout(setup):
     """No restore in time: the command is started, with all signals as they were"""
-    seen, mount = place.seen()
-    container = place.wait("--", "sh", "-c",
+    seen, mount = setup.seen()
+    container = setup.wait("--", "sh", "-c",
                            f"grep SigBlk /proc/$$/status; echo cold $$; {UNTIL_READ}; exit 5",
                            mounts=[mount], env={"RESTORE_WAIT_TIMEOUT": "1"})
     for part in ("Falling back", "SigBlk:\t0000000000000000", "cold 1"):
         says(container, part)
     (seen / "all").touch()
     equal(status_of(container), 5, "status")
-    alone = place.wait("--wait", "1")
+    alone = setup.wait("--wait", "1")
     equal(status_of(alone), 1, "status without a command")
 
 
-def test_failed(place):
+def test_failed(setup):
     """An agent says that the restore failed: cold start at once"""
-    control = place.here.directory / "control"
+    control = setup.here.directory / "control"
     control.mkdir()
-    seen, mount = place.seen()
-    container = place.wait("sh", "-c", f"echo cold; {UNTIL_READ}",
+    seen, mount = setup.seen()
+    container = setup.wait("sh", "-c", f"echo cold; {UNTIL_READ}",
                            mounts=[(control, "/control"), mount],
                            env={"RESTORE_WAIT_TIMEOUT": "0", "SNAPSHOT_CONTROL_DIR": "/control"})
     container.wait_text("waiting for")
@@ -311,39 +311,39 @@ def test_failed(place):
     equal(status_of(container), 0, "status")
 
 
-def test_no_snapshot(place):
+def test_no_snapshot(setup):
     """smart-entrypoint starts the command at once when there is nothing to wait for"""
     missing = {"DYN_CHECKPOINT_HASH": "web", "DYN_CHECKPOINT_PATH": "/nowhere"}
     for name, env, reason in ((NAMES[1], {}, "DYN_CHECKPOINT_HASH is not set"),
                               (NAMES[2], {}, "DYN_CHECKPOINT_HASH is not set"),
                               (NAMES[1], missing, "there is no /nowhere/web")):
-        seen, mount = place.seen()
-        container = place.wait("sh", "-c", f"echo cold; {UNTIL_READ}; exit 4", program=name, mounts=[mount],
+        seen, mount = setup.seen()
+        container = setup.wait("sh", "-c", f"echo cold; {UNTIL_READ}; exit 4", program=name, mounts=[mount],
                                env=env)
         says(container, f"cold start: {reason}")
         says(container, "cold\n")
         (seen / "all").touch()
         equal(status_of(container), 4, "status")
-    nothing = place.wait(program=NAMES[1])
+    nothing = setup.wait(program=NAMES[1])
     equal(status_of(nothing), 1, "status without a command")
 
 
-def test_a_snapshot(place):
+def test_a_snapshot(setup):
     """smart-entrypoint waits when it sees our snapshot, and is restored into"""
-    place.snapshot()
-    (place.store / "web/checkpoint.done").write_text('{"success": true}')
-    container, _ = place.restored("sh", "-c", "echo cold; exit 4", program=NAMES[2],
-                                  mounts=[(place.store, "/checkpoints", "rbind,ro")],
+    setup.snapshot()
+    (setup.store / "web/checkpoint.done").write_text('{"success": true}')
+    container, _ = setup.restored("sh", "-c", "echo cold; exit 4", program=NAMES[2],
+                                  mounts=[(setup.store, "/checkpoints", "rbind,ro")],
                                   env={"DYN_CHECKPOINT_HASH": "web"})
     container.kill()
     says(container, "there is a snapshot in /checkpoints/web")
     equal(status_of(container), 7, "status")
 
 
-def test_bad_usage(place):
+def test_bad_usage(setup):
     """Wrong options: status 2"""
     # Not as first processes: the output of a container that ends at once may be lost.
-    container = place.wait("sleep", "1000")
+    container = setup.wait("sleep", "1000")
     for words in (["--fly"], ["--wait"], ["--wait", "soon", "true"], ["--wait", "-1", "true"]):
         # Under load, ctr also loses the output of such a program now and then.
         for _ in range(5):
@@ -352,5 +352,5 @@ def test_bad_usage(place):
                 break
         contains(done.stderr, "usage:")
         equal(done.returncode, 2, f"status of {words}")
-    missing = place.wait("--wait", "1", "/bin/never")
+    missing = setup.wait("--wait", "1", "/bin/never")
     equal(status_of(missing), 127, "status of a command that is not there")

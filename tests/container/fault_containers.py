@@ -81,7 +81,7 @@ def link_of(pid, name):
         return ""
 
 
-class Place(fault_tools.Place):
+class Setup(fault_tools.Setup):
     """A store, and a look at what may be left of snapshotctl."""
 
     def __init__(self, settings, here):
@@ -102,8 +102,8 @@ class Place(fault_tools.Place):
 class Captured:
     """The container that is captured."""
 
-    def __init__(self, place, containerd, name):
-        self.place = place
+    def __init__(self, setup, containerd, name):
+        self.setup = setup
         self.container = containerd.run("python", name, ["python3", "-c", COUNTER], **MOUNTS)
         self.pid = self.container.pid
         self.container.wait_text("ready")
@@ -155,7 +155,7 @@ class Captured:
         check(machine.read(f"/proc/{self.pid}/mountinfo") == self.mounts, "expected no new mount")
         check((left := sorted(set(self.names()) ^ set(self.files))) == [],
                f"expected no new file, seen {left}")
-        members = cgroup_members(f"{self.place.here.name}/{self.container.id}")
+        members = cgroup_members(f"{self.setup.here.name}/{self.container.id}")
         check(members == set(self.picture), f"expected no stranger in its control group: {members}")
         self.answer()
         check(self.container.status() == "RUNNING", "expected the runtime to know that it runs")
@@ -174,8 +174,8 @@ def answer_of(pid, log, number):
 class Target:
     """The container that snapshots are restored into."""
 
-    def __init__(self, place, containerd, name, **options):
-        self.place = place
+    def __init__(self, setup, containerd, name, **options):
+        self.setup = setup
         self.container = containerd.run("python", name, PLACEHOLDER, **{**MOUNTS, **options})
         self.pid = self.container.pid
         self.log = Log(self.container.log)
@@ -190,20 +190,20 @@ class Target:
 
     def members(self):
         """Whoever lives in it, beside its first process."""
-        found = cgroup_members(f"{self.place.here.name}/{self.container.id}") | set(tree_of(self.pid))
+        found = cgroup_members(f"{self.setup.here.name}/{self.container.id}") | set(tree_of(self.pid))
         found |= {pid for pid in fault_tools.all_pids() if link_of(pid, "ns/pid") == self.space}
         return {pid for pid in found if alive(pid)} - {self.pid}
 
     def expect_untouched(self):
         """Only its own first process, and no helper anywhere, soon."""
         def quiet():
-            return not self.members() and not self.place.marked()
+            return not self.members() and not self.setup.marked()
 
         try:
             wait_until(quiet, "the end of all", SETTLE_TIMEOUT)
         except Failure:
             seen = {pid: (fault_tools.name_of(pid), machine.read(f"/proc/{pid}/wchan"),
-                          fault_tools.parent_of(pid)) for pid in self.members() | self.place.marked()}
+                          fault_tools.parent_of(pid)) for pid in self.members() | self.setup.marked()}
             raise Failure(f"expected the placeholder alone, seen {seen}") from None
         state, tracer, *_ = fault_tools.state_of_task(pathlib.Path(f"/proc/{self.pid}"))
         check(alive(self.pid) and state in "RSD" and tracer == "0",
@@ -218,10 +218,10 @@ class Target:
         answer_of(pid, self.log, number + 1)
         check(self.members() == set(tree_of(pid)), f"expected the tree of {pid} alone in it, seen "
                f"{self.members()}")
-        wait_until(lambda: not self.place.marked(), "the end of all helpers", SETTLE_TIMEOUT)
+        wait_until(lambda: not self.setup.marked(), "the end of all helpers", SETTLE_TIMEOUT)
         kill(pid)
         self.expect_untouched()
 
     def restore(self, number):
-        self.expect_restored(self.place.call("restore", "web", "--container-pid", str(self.pid)),
+        self.expect_restored(self.setup.call("restore", "web", "--container-pid", str(self.pid)),
                              number)

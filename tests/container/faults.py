@@ -29,7 +29,7 @@ sys.path += [str(HERE.parent / "root"), str(HERE.parent)]
 import bed  # noqa: E402
 import fault_tools  # noqa: E402
 import machine  # noqa: E402
-from fault_containers import SETTLE_TIMEOUT, Captured, Place, Target, answer_of  # noqa: E402
+from fault_containers import SETTLE_TIMEOUT, Captured, Setup, Target, answer_of  # noqa: E402
 from fault_tools import kill, tree_of  # noqa: E402
 from harness import Failure, Report, alive, check, wait_until  # noqa: E402
 
@@ -63,15 +63,15 @@ class Suite:
         self.settings = settings
         self.here = here
         self.containerd = here.containerd("1.7", "runc")
-        self.place = None
+        self.setup = None
         self.source = None
         self.target = None
         self.saved = None  # the number that the snapshot "web" was taken at
         self.count = 0
 
     def begin(self):
-        if self.place is None:
-            self.place = Place(self.settings, self.here)
+        if self.setup is None:
+            self.setup = Setup(self.settings, self.here)
 
     def run_case(self, function):
         self.begin()
@@ -81,9 +81,9 @@ class Suite:
         """After a failure nothing is trusted any more."""
         for one in (self.source, self.target):
             self.end(one)
-        if self.place is not None:
-            self.place.remove()
-        self.place = self.source = self.target = self.saved = None
+        if self.setup is not None:
+            self.setup.remove()
+        self.setup = self.source = self.target = self.saved = None
 
     def end(self, one):
         if one is None:
@@ -101,27 +101,27 @@ class Suite:
         self.begin()
         if self.source is None or not self.source.alive():
             self.end(self.source)
-            self.source = Captured(self.place, self.containerd, self.name("source"))
+            self.source = Captured(self.setup, self.containerd, self.name("source"))
         return self.source
 
     def need_target(self):
         self.begin()
         if self.target is None or not alive(self.target.pid):
             self.end(self.target)
-            self.target = Target(self.place, self.containerd, self.name("target"))
+            self.target = Target(self.setup, self.containerd, self.name("target"))
         return self.target
 
     def need_snapshot(self):
         """The newest one of the source, and the number that comes back with it."""
         if self.saved is None:
             source = self.need_source()
-            self.place.must("checkpoint", *source.selection, "--leave-running")
+            self.setup.must("checkpoint", *source.selection, "--leave-running")
             self.saved = source.number
         return self.saved
 
     def drop_snapshots(self):
         self.saved = None
-        self.place.forget_snapshots()
+        self.setup.forget_snapshots()
 
     def expect_faulted(self, done, point, how):
         if how == "kill" and not point.startswith("nsrestore-"):
@@ -135,22 +135,22 @@ class Suite:
                    f"expected the message to name {point}: {done}")
 
     def expect_unhurt(self, before, mappings=True):
-        place, source = self.place, self.source
-        place.expect_quiet()
-        added = [name for name in place.snapshots() if name not in before]
+        setup, source = self.setup, self.source
+        setup.expect_quiet()
+        added = [name for name in setup.snapshots() if name not in before]
         for reference in added:
-            place.expect_sound(reference)
+            setup.expect_sound(reference)
         check(source.alive(), "expected the container to run on")
         source.expect_undisturbed(mappings)
         return added
 
     def expect_capture_works(self):
         """Also one that takes away what was left before it."""
-        place, source = self.place, self.source
-        done = place.must("checkpoint", *source.selection, "--leave-running")
-        place.must("verify", f"{done['id']}@{done['version']}")
-        place.expect_quiet()
-        place.expect_clean()
+        setup, source = self.setup, self.source
+        done = setup.must("checkpoint", *source.selection, "--leave-running")
+        setup.must("verify", f"{done['id']}@{done['version']}")
+        setup.expect_quiet()
+        setup.expect_clean()
         source.answer()
 
     # The cases
@@ -173,8 +173,8 @@ class Suite:
     def capture(self, point, how, options):
         source = self.need_source()
         source.note()
-        before = self.place.snapshots()
-        done = self.place.call("checkpoint", *source.selection, *options,
+        before = self.setup.snapshots()
+        done = self.setup.call("checkpoint", *source.selection, *options,
                                fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
         self.expect_unhurt(before)
@@ -194,7 +194,7 @@ class Suite:
     def rehearsal(self, point, how):
         source = self.need_source()
         source.note()
-        done = self.place.call("checkpoint", *source.selection, "--rehearse",
+        done = self.setup.call("checkpoint", *source.selection, "--rehearse",
                                fault=fault_of(point, how))
         if how == "kill" and point.startswith("restore-"):
             check(done.code == "helper-died", f"expected the rehearsal to have died: {done}")
@@ -208,20 +208,20 @@ class Suite:
 
     def rehearsal_killed(self, point, options):
         """The restored copies, their container and all helpers end with snapshotctl."""
-        source, place = self.need_source(), self.place
+        source, setup = self.need_source(), self.setup
         source.note()
         # A helper of ours that has stopped is continued, but nsrestore is not.
         how = "stop" if point.startswith("nsrestore-") else "hang"
-        running = place.start("checkpoint", *source.selection, "--rehearse", *options,
+        running = setup.start("checkpoint", *source.selection, "--rehearse", *options,
                               fault=f"{point}:{how}")
 
-        def held():
+        def waiting_pids():
             """The first process of the copied container waits like one that hangs."""
-            return [pid for pid in place.marked() if state_of(pid) == "T" or
+            return [pid for pid in setup.marked() if state_of(pid) == "T" or
                     "pause" in machine.read(f"/proc/{pid}/wchan") and inner_pid(pid) == pid]
 
-        wait_until(lambda: running.ended() or held(), f"it to be at {point}")
-        holders = held()
+        wait_until(lambda: running.ended() or waiting_pids(), f"it to be at {point}")
+        holders = waiting_pids()
         kill(running.pid)
         done = running.wait()
         check(done.status == -signal.SIGKILL, f"expected it to be at {point}: {done}")
@@ -238,7 +238,7 @@ class Suite:
 
     def restore(self, point, how):
         number, target = self.need_snapshot(), self.need_target()
-        done = self.place.call("restore", "web", "--container-pid", str(target.pid),
+        done = self.setup.call("restore", "web", "--container-pid", str(target.pid),
                                fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
         self.expect_whole(number)
@@ -246,7 +246,7 @@ class Suite:
     def expect_whole(self, number):
         """After a restore that went wrong."""
         self.target.expect_untouched()
-        self.place.expect_sound(self.place.snapshots()[-1])
+        self.setup.expect_sound(self.setup.snapshots()[-1])
         self.target.restore(number)
 
     # Killed
@@ -283,14 +283,14 @@ class Suite:
                 yield (f"killed: restore {victim} at {point}",
                        lambda p=point, v=victim: self.restore_killed(p, v))
 
-    def held(self, point, *arguments):
+    def start_until(self, point, *arguments):
         """A command that has stopped at a point, in snapshotctl or in nsrestore."""
-        place = self.place
-        running = place.start(*arguments, fault=f"{point}:stop")
+        setup = self.setup
+        running = setup.start(*arguments, fault=f"{point}:stop")
         found = []
 
         def stopped():
-            found[:] = place.find("nsrestore") if point.startswith("nsrestore-") else [running.pid]
+            found[:] = setup.find("nsrestore") if point.startswith("nsrestore-") else [running.pid]
             found[:] = [pid for pid in found if state_of(pid) == "T"]
             return found or running.ended()
 
@@ -305,13 +305,13 @@ class Suite:
 
     def parts(self, running, one):
         """(pid, how it is killed) of those that a word stands for."""
-        place = self.place
-        criu = place.find("criu")
+        setup = self.setup
+        criu = setup.find("criu")
         if one == "between":
             return [fault_tools.parent_of(pid) for pid in criu]
         return {"snapshotctl": lambda: [running.pid], "criu": lambda: criu, "criu unseen": lambda: criu,
-                "nsrestore": lambda: place.find("nsrestore"),
-                "reaper": lambda: place.find("stasis-reaper"),
+                "nsrestore": lambda: setup.find("nsrestore"),
+                "reaper": lambda: setup.find("stasis-reaper"),
                 "first": lambda: [self.source.pid],
                 "placeholder": lambda: [self.target.pid],
                 "shim": lambda: [fault_tools.parent_of(self.target.pid)]}[one]()
@@ -345,12 +345,12 @@ class Suite:
     def capture_killed(self, point, victim, options):
         source = self.need_source()
         source.note()
-        running, holder = self.held(point, "checkpoint", *source.selection, *options)
+        running, holder = self.start_until(point, "checkpoint", *source.selection, *options)
         done = self.strike(running, holder, victim)
-        place = self.place
-        place.expect_quiet()
-        for reference in place.snapshots():
-            place.expect_sound(reference)
+        setup = self.setup
+        setup.expect_quiet()
+        for reference in setup.snapshots():
+            setup.expect_sound(reference)
         if victim == "first":
             wait_until(lambda: not source.alive(), "its end")
             check(done.code or done.status == 0, f"expected it to say what happened: {done}")
@@ -366,9 +366,9 @@ class Suite:
 
     def restore_killed(self, point, victim):
         number, target = self.need_snapshot(), self.need_target()
-        running, holder = self.held(point, "restore", "web", "--container-pid", str(target.pid))
+        running, holder = self.start_until(point, "restore", "web", "--container-pid", str(target.pid))
         done = self.strike(running, holder, victim)
-        place = self.place
+        setup = self.setup
         if "snapshotctl" not in victim:
             check(done.code or done.status == 0, f"expected it to say what happened: {done}")
         if victim in WITH_TARGET:
@@ -380,17 +380,17 @@ class Suite:
         else:
             check(done.status != 0, f"expected it to fail: {done}")
             self.expect_whole(number)
-        place.expect_sound(place.snapshots()[-1])
+        setup.expect_sound(setup.snapshots()[-1])
         self.need_target().restore(number)
 
     def expect_gone_together(self, done, victim, late):
         """With the target goes all that was in it."""
         target = self.target
         try:
-            wait_until(lambda: not target.members() and not self.place.marked(), "the end of all",
+            wait_until(lambda: not target.members() and not self.setup.marked(), "the end of all",
                        SETTLE_TIMEOUT)
         except Failure:
-            seen = {pid: fault_tools.name_of(pid) for pid in target.members() | self.place.marked()}
+            seen = {pid: fault_tools.name_of(pid) for pid in target.members() | self.setup.marked()}
             raise Failure(f"expected nothing to be left, seen {seen}: {done}") from None
         if victim != "shim":
             wait_until(lambda: not alive(target.pid), "the end of the target", SETTLE_TIMEOUT)
@@ -401,7 +401,7 @@ class Suite:
     def expect_all_or_nothing(self, number):
         """The helper was told that all is well before it was known that nobody wants it."""
         target = self.target
-        wait_until(lambda: not self.place.marked(), "the end of all helpers", SETTLE_TIMEOUT)
+        wait_until(lambda: not self.setup.marked(), "the end of all helpers", SETTLE_TIMEOUT)
         first = [pid for pid in target.members() if inner_pid(pid) == 1]
         if first:
             answer_of(first[0], target.log, number + 1)
@@ -421,18 +421,18 @@ class Suite:
         yield "room: the target is read-only", self.target_read_only
 
     def store_full(self, part, options):
-        source, place = self.need_source(), self.place
-        full = Full(place.root)
+        source, setup = self.need_source(), self.setup
+        full = Full(setup.root)
         if not full.is_mounted():
             self.drop_snapshots()
             full.mount()
         before = full.used()
-        place.must("checkpoint", *source.selection, "--leave-running")
+        setup.must("checkpoint", *source.selection, "--leave-running")
         size = full.used() - before
         self.drop_snapshots()
         source.note()
         # Others fill the disk after preflight, which would refuse the checkpoint.
-        running = place.start("checkpoint", *source.selection, *options, fault="capture-stage:stop")
+        running = setup.start("checkpoint", *source.selection, *options, fault="capture-stage:stop")
         wait_until(lambda: fault_tools.is_stopped(running.pid), "a checkpoint after its preflight")
         full.resize(full.used() + int(size * part))
         os.kill(running.pid, signal.SIGCONT)
@@ -441,20 +441,20 @@ class Suite:
         check(done.status != 0 and done.code == "disk-full", f"expected code disk-full: {done}")
         added = self.expect_unhurt([])
         check(not added, f"expected no snapshot, seen {added}")
-        place.expect_clean()
+        setup.expect_clean()
         self.expect_capture_works()
         self.drop_snapshots()
 
     def target_full(self):
         """A containerd on a small disk of its own."""
-        number, place = self.need_snapshot(), self.place
+        number, setup = self.need_snapshot(), self.setup
         full = Full(self.here.directory / f"c{self.here.count + 1}")
         full.mount()
         containerd = self.here.containerd("1.7", "runc")
         check(str(containerd.directory) == str(full.path), "expected it on the small disk")
-        target = Target(place, containerd, self.name("target"))
+        target = Target(setup, containerd, self.name("target"))
         full.resize(full.used())
-        done = place.call("restore", "web", "--container-pid", str(target.pid))
+        done = setup.call("restore", "web", "--container-pid", str(target.pid))
         full.resize("1g")
         check(done.code == "disk-full", f"expected code disk-full: {done}")
         target.expect_untouched()
@@ -463,8 +463,8 @@ class Suite:
 
     def target_read_only(self):
         self.need_snapshot()
-        target = Target(self.place, self.containerd, self.name("target"), read_only=True)
-        done = self.place.call("restore", "web", "--container-pid", str(target.pid))
+        target = Target(self.setup, self.containerd, self.name("target"), read_only=True)
+        done = self.setup.call("restore", "web", "--container-pid", str(target.pid))
         check(done.code == "rootfs-read-only", f"expected code rootfs-read-only: {done}")
         target.expect_untouched()
         target.container.delete()
@@ -478,7 +478,7 @@ class Suite:
 
     def flip(self, name):
         """The middle byte; returns what puts it back."""
-        path = next(pathlib.Path(self.place.root).glob(f"web/versions/[0-9]*/{name}"))
+        path = next(pathlib.Path(self.setup.root).glob(f"web/versions/[0-9]*/{name}"))
         with open(path, "r+b") as file:
             file.seek(path.stat().st_size // 2)
             byte = file.read(1)
@@ -497,7 +497,7 @@ class Suite:
         target = self.need_target()
         files = target.files()
         back = self.flip(name)
-        done = self.place.call("restore", "web", "--container-pid", str(target.pid))
+        done = self.setup.call("restore", "web", "--container-pid", str(target.pid))
         check(done.status == EXIT_DAMAGED and done.code == "snapshot-damaged",
                f"expected code snapshot-damaged: {done}")
         target.expect_untouched()

@@ -18,7 +18,7 @@ AGENT, SNAPSHOTCTL = program("src/agent/snapshot-agent"), program("src/cli/snaps
 SETTINGS = SOURCE / "deploy/systemd/agent.yaml"
 
 
-class Place:
+class Setup:
     """A container runtime, and an agent with the shipped settings, but with a port and folders of its
     own."""
 
@@ -59,53 +59,53 @@ class Place:
             return 0, {}
 
 
-@pytest.fixture(name="place", scope="module")
-def place_in_bed(own_network, here):
+@pytest.fixture(name="setup", scope="module")
+def setup_in_bed(own_network, here):
     del own_network
-    return Place(here)
+    return Setup(here)
 
 
-def test_saves_on_request(place):
+def test_saves_on_request(setup):
     """A request saves a container, which goes on, and its snapshot is restored into another one"""
-    source = place.pod.run("busybox", "source", ["sleep", "1000001"])
-    with place.agent():
-        status, answer = place.ask("/checkpoint", {"container_id": source.id, "checkpoint_id": "web"})
+    source = setup.pod.run("busybox", "source", ["sleep", "1000001"])
+    with setup.agent():
+        status, answer = setup.ask("/checkpoint", {"container_id": source.id, "checkpoint_id": "web"})
         equal((status, answer["success"], answer["checkpoint_id"]), (200, True, "web"), str(answer))
-        listed, = place.ask("/checkpoints")[1]["checkpoints"]
+        listed, = setup.ask("/checkpoints")[1]["checkpoints"]
         equal((listed["id"], listed["state"]), ("web", "complete"), "snapshot")
         equal((listed["created_at"], listed["source_node"], listed["container_id"]),
               (listed["created"], "here", source.id), "members of ChReK")
     equal(source.alive(), True, "the source")
-    target = place.pod.run("busybox", "target", ["sleep", "infinity"])
-    done = subprocess.run([SNAPSHOTCTL, "--root", place.store, "restore", "web", "--container",
-                           target.id, "--runtime", place.containerd.socket],
+    target = setup.pod.run("busybox", "target", ["sleep", "infinity"])
+    done = subprocess.run([SNAPSHOTCTL, "--root", setup.store, "restore", "web", "--container",
+                           target.id, "--runtime", setup.containerd.socket],
                           stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     equal(done.returncode, 0, done.stderr)
     contains(target.exec("ps").stdout, "sleep 1000001")
 
 
-def test_rehearses(place):
+def test_rehearses(setup):
     """With checkpoint.rehearse, a snapshot that can't be restored is an error, and is deleted"""
-    with open(place.settings, "a", encoding="utf-8") as settings:
+    with open(setup.settings, "a", encoding="utf-8") as settings:
         settings.write("checkpoint:\n  rehearse: true\n")
-    source = place.pod.run("busybox", "rehearsed", ["sleep", "1000002"])
+    source = setup.pod.run("busybox", "rehearsed", ["sleep", "1000002"])
     request = {"container_id": source.id, "checkpoint_id": "rehearsed"}
-    with place.agent(STASIS_FAULT="nsrestore-proc"):
-        status, answer = place.ask("/checkpoint", request)
+    with setup.agent(STASIS_FAULT="nsrestore-proc"):
+        status, answer = setup.ask("/checkpoint", request)
         equal((status, answer["code"]), (500, "injected"), str(answer))
         contains(answer["error"], "The rehearsal failed, and the snapshot was deleted")
-    with place.agent():
-        equal("rehearsed" in str(place.ask("/checkpoints")), False, "a snapshot")
-        status, answer = place.ask("/checkpoint", request)
+    with setup.agent():
+        equal("rehearsed" in str(setup.ask("/checkpoints")), False, "a snapshot")
+        status, answer = setup.ask("/checkpoint", request)
         equal((status, answer["success"]), (200, True), str(answer))
     equal(source.alive(), True, "the source")
 
 
-def test_refuses(place):
+def test_refuses(setup):
     """A container that is not there, and a request without one, are refused with a reason"""
-    with place.agent():
-        status, answer = place.ask("/checkpoint", {"container_id": "0123456789ab"})
+    with setup.agent():
+        status, answer = setup.ask("/checkpoint", {"container_id": "0123456789ab"})
         equal((status, answer["success"], answer["code"]), (500, False, "container-missing"),
               str(answer))
-        equal(place.ask("/checkpoint", {"checkpoint_id": "web"}),
+        equal(setup.ask("/checkpoint", {"checkpoint_id": "web"}),
               (400, {"success": False, "error": "container_id is required"}), "no container")

@@ -23,7 +23,7 @@ sys.path += [str(HERE.parent / "root"), str(HERE.parent)]
 import bed  # noqa: E402
 import faults  # noqa: E402
 import machine  # noqa: E402
-from fault_tools import Place  # noqa: E402
+from fault_tools import Setup  # noqa: E402
 from harness import Failure  # noqa: E402
 from harness.snapshotctl import Log  # noqa: E402
 
@@ -132,7 +132,7 @@ def paths(containerd, store):
 
 class Trial:
     def __init__(self, settings, here, containerd, kind):
-        self.place = Place(settings)
+        self.setup = Setup(settings)
         self.kind = kind
         self.containerd = containerd
         self.here = here
@@ -143,7 +143,7 @@ class Trial:
         self.answer(self.source.pid, self.log)
         self.targets = 0
         self.target = None
-        self.place.must(*self.checkpoint("good"))
+        self.setup.must(*self.checkpoint("good"))
         self.saved = self.number
 
     def run(self, text):
@@ -163,9 +163,9 @@ class Trial:
 
     def call(self, prefix, *arguments):
         """Status 0, or the code of the error."""
-        place = self.place
-        done = machine.run(*prefix, place.settings.snapshotctl, "--root", place.root, "--json",
-                           *arguments, check=False, env=place.environment, timeout=CALL_TIMEOUT)
+        setup = self.setup
+        done = machine.run(*prefix, setup.settings.snapshotctl, "--root", setup.root, "--json",
+                           *arguments, check=False, env=setup.environment, timeout=CALL_TIMEOUT)
         if done.returncode == 0:
             return None
         found = [line.split()[1] for line in done.stderr.splitlines() if "  code: " in line]
@@ -173,7 +173,7 @@ class Trial:
 
     def capture(self, prefix):
         problem = self.call(prefix, *self.checkpoint("trial"))
-        self.place.expect_quiet()
+        self.setup.expect_quiet()
         self.answer(self.source.pid, self.log)
         if problem is None:
             problem = self.restore([], "trial", self.number - 1)
@@ -272,7 +272,7 @@ def main():
         table("at once", trials, {"no more than these, and all namespaces of its own but pid":
                                   [*PLACES["all of these"], *only(both)]})
         for trial in trials.values():
-            trial.place.remove()
+            trial.setup.remove()
     return 0
 
 

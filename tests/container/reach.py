@@ -24,7 +24,7 @@ TRACER = (pathlib.Path(__file__).parent / "inside/tracer.py").read_text(encoding
 ROUNDS = 8
 
 
-class Place:
+class Setup:
     def __init__(self, here):
         self.here = here
         self.containerd = here.containerd("1.7", "runc")
@@ -92,16 +92,16 @@ def end_restored(container):
             os.kill(pid, signal.SIGKILL)
 
 
-@pytest.fixture(name="place", scope="module")
-def place_in_bed(here):
-    return Place(here)
+@pytest.fixture(name="setup", scope="module")
+def setup_in_bed(here):
+    return Setup(here)
 
 
-def test_restores(place):
+def test_restores(setup):
     """restores: a container with CAP_SYS_PTRACE reaches no process of ours, and goes on"""
-    name, target = place.snapshot(), place.tracer()
+    name, target = setup.snapshot(), setup.tracer()
     for _ in range(ROUNDS):
-        place.must("restore", name, "--container-pid", target.pid)
+        setup.must("restore", name, "--container-pid", target.pid)
         end_restored(target)
     equal(inside(target, "/tmp/reached"), "", "what it reached")
     expect_running(target)
@@ -113,20 +113,20 @@ def test_restores(place):
 LATE = {"image": "/bin/sh", "memory": "/proc/1/fd/100"}
 
 
-def start_in(place, container, name, program):
+def start_in(setup, container, name, program):
     return subprocess.Popen(
-        [os.path.join(place.containerd.folder, "ctr"), "--address", place.containerd.socket,
-         "--namespace", place.containerd.namespace, "tasks", "exec", "--exec-id", name,
+        [os.path.join(setup.containerd.folder, "ctr"), "--address", setup.containerd.socket,
+         "--namespace", setup.containerd.namespace, "tasks", "exec", "--exec-id", name,
          container.id, program, "-c", "echo went on"], text=True, stdout=subprocess.PIPE,
-        env=place.containerd.environment)
+        env=setup.containerd.environment)
 
 
-def held_restore(place, target, programs=None):
+def paused_restore(setup, target, programs=None):
     """One that stands still among the target's processes, and programs that came after it."""
-    restore = place.start("restore", place.snapshot(), "--container-pid", target.pid,
+    restore = setup.start("restore", setup.snapshot(), "--container-pid", target.pid,
                           fault="restore-restored:stop")
     machine.wait_until(lambda: states(restore.pid) == {("T", "0")}, "the restore to be held")
-    late = [start_in(place, target, name, program) for name, program in programs or LATE.items()]
+    late = [start_in(setup, target, name, program) for name, program in programs or LATE.items()]
     time.sleep(1)
     for command in late:
         equal(command.poll(), None, f"{command.args[-3:]}, while the restore is under way")
@@ -152,9 +152,9 @@ def ways_to_the_host(pid):
     return found
 
 
-def expect_secluded(place, *command, fault):
+def expect_secluded(setup, *command, fault):
     """Names that CRIU creates, binds and removes are the workload's: none may lead to the host."""
-    running = place.start(*command, fault=fault)
+    running = setup.start(*command, fault=fault)
     machine.wait_until(lambda: states(running.pid) == {("T", "0")}, "it to be held")
     seen = []
     for pid in tree_of(running.pid):
@@ -170,22 +170,22 @@ def expect_secluded(place, *command, fault):
     equal(running.returncode, 0, text)
 
 
-def test_secluded(place):
+def test_secluded(setup):
     """CRIU has nothing open in a container by which a name could lead to the host"""
-    source = place.containerd.run("python", place.here.next_name("plain"), ["sleep", "1000001"])
-    expect_secluded(place, "checkpoint", "--pid", source.pid, "--id", "plain",
+    source = setup.containerd.run("python", setup.here.next_name("plain"), ["sleep", "1000001"])
+    expect_secluded(setup, "checkpoint", "--pid", source.pid, "--id", "plain",
                     "--leave-running", fault="capture-frozen:stop")
     source.delete()
-    target = place.containerd.run("python", place.here.next_name("plain"), ["sleep", "1000002"])
-    expect_secluded(place, "restore", place.snapshot(), "--container-pid", target.pid,
+    target = setup.containerd.run("python", setup.here.next_name("plain"), ["sleep", "1000002"])
+    expect_secluded(setup, "restore", setup.snapshot(), "--container-pid", target.pid,
                     fault="restore-restored:stop")
     target.delete()
 
 
-def test_newcomers(place):
+def test_newcomers(setup):
     """restores: a program that is started in the container meanwhile waits, wherever it lies"""
-    target = place.tracer()
-    restore, late = held_restore(place, target)
+    target = setup.tracer()
+    restore, late = paused_restore(setup, target)
     restore.send_signal(signal.SIGCONT)
     text = restore.communicate(timeout=120)[0]
     equal(restore.returncode, 0, text)
@@ -194,10 +194,10 @@ def test_newcomers(place):
     target.delete()
 
 
-def test_newcomers_without_rights(place):
+def test_newcomers_without_rights(setup):
     """restores: it also waits in an ordinary container, which can trace nobody"""
-    target = place.containerd.run("python", place.here.next_name("plain"), ["sleep", "1000002"])
-    restore, late = held_restore(place, target, [("image", "/bin/sh")])
+    target = setup.containerd.run("python", setup.here.next_name("plain"), ["sleep", "1000002"])
+    restore, late = paused_restore(setup, target, [("image", "/bin/sh")])
     restore.send_signal(signal.SIGCONT)
     text = restore.communicate(timeout=120)[0]
     equal(restore.returncode, 0, text)
@@ -215,13 +215,13 @@ print('ready', flush=True)
 time.sleep(1000002)"""
 
 
-def taker(place, volume, given):
+def taker(setup, volume, given):
     """A container of which a process has the directory `given` of the host open."""
     with socket.socket(socket.AF_UNIX) as door:
         door.bind(str(volume / "line"))
         door.listen()
         door.settimeout(60)
-        container = place.containerd.run("python", place.here.next_name("taker"),
+        container = setup.containerd.run("python", setup.here.next_name("taker"),
                                          ["python3", "-c", TAKER], mounts=[(volume, "/volume")])
         line = door.accept()[0]
         directory = os.open(given, os.O_RDONLY | os.O_DIRECTORY)
@@ -233,33 +233,33 @@ def taker(place, volume, given):
     return container
 
 
-def own_mount(place):
+def own_mount(setup):
     """Stands for the host's "/": a mount with all programs that a restore starts, and another one."""
-    folder = place.here.directory / "host"
+    folder = setup.here.directory / "host"
     folder.mkdir()
-    machine.run("mount", "-t", "tmpfs", "-o", "mode=755", place.here.name, folder)
+    machine.run("mount", "-t", "tmpfs", "-o", "mode=755", setup.here.name, folder)
     build = pathlib.Path(SNAPSHOTCTL).parents[1]
     for part in ("nsrestore/nsrestore", "criu/inside/criu-inside.so"):
         shutil.copy(build / part, folder)
     (folder / "criu-plugins").mkdir()
     shutil.copy(build / "criu/plugin/stasis_plugin.so", folder / "criu-plugins")
     shutil.copy("/bin/true", folder)
-    place.environment["STASIS_LIBEXEC"] = str(folder)
+    setup.environment["STASIS_LIBEXEC"] = str(folder)
     private = pathlib.Path("~/.cache/stasis/criu").expanduser()
     if private.is_dir() and "STASIS_CRIU" not in os.environ:
         shutil.copytree(private, folder / "criu")
-        place.environment["STASIS_CRIU"] = str(folder / "criu/criu")
+        setup.environment["STASIS_CRIU"] = str(folder / "criu/criu")
     return folder
 
 
 @contextlib.contextmanager
-def host_in_reach(place):
+def host_in_reach(setup):
     """A restore that stands still in a container which has a directory of the host's open."""
-    name, before = place.snapshot(), dict(place.environment)
-    volume, folder = place.here.directory / "volume", own_mount(place)
+    name, before = setup.snapshot(), dict(setup.environment)
+    volume, folder = setup.here.directory / "volume", own_mount(setup)
     volume.mkdir()
-    target = taker(place, volume, folder)
-    restore = place.start("restore", name, "--container-pid", target.pid,
+    target = taker(setup, volume, folder)
+    restore = setup.start("restore", name, "--container-pid", target.pid,
                           fault="restore-restored:stop")
     try:
         machine.wait_until(lambda: states(restore.pid) == {("T", "0")}, "the restore to be held")
@@ -268,18 +268,18 @@ def host_in_reach(place):
         for pid in tree_of(restore.pid) if restore.poll() is None else []:
             os.kill(pid, signal.SIGKILL)
         restore.communicate(timeout=60)
-        place.environment = before
+        setup.environment = before
         target.delete()
         volume.rmdir()
         machine.run("umount", "-l", folder)
         folder.rmdir()
 
 
-def test_programs_of_the_host(place):
+def test_programs_of_the_host(setup):
     """restores: programs of the host start meanwhile, also where the container has a directory of theirs
     open, and so does what the restore itself needs"""
-    with host_in_reach(place) as (target, restore, program):
-        late = start_in(place, target, "late", "/bin/sh")
+    with host_in_reach(setup) as (target, restore, program):
+        late = start_in(setup, target, "late", "/bin/sh")
         machine.run("timeout", "-s", "KILL", "10", program)
         time.sleep(1)
         equal(late.poll(), None, "a program of the container, while the restore is under way")
@@ -289,20 +289,20 @@ def test_programs_of_the_host(place):
         contains(late.communicate(timeout=60)[0], "went on")
 
 
-def test_killed_alone(place):
+def test_killed_alone(setup):
     """restores: there, too, all helpers end when snapshotctl is killed"""
-    with host_in_reach(place) as (target, restore, _):
+    with host_in_reach(setup) as (target, restore, _):
         helpers = [pid for pid in tree_of(restore.pid) if pid != restore.pid]
-        late = start_in(place, target, "late", "/bin/sh")
+        late = start_in(setup, target, "late", "/bin/sh")
         restore.kill()
         machine.wait_until(lambda: not any(map(machine.alive, helpers)), "its helpers to end")
         contains(late.communicate(timeout=60)[0], "went on")
 
 
-def test_killed(place):
+def test_killed(setup):
     """restores: all that waits goes on when nsrestore is killed"""
-    target = place.tracer()
-    restore, late = held_restore(place, target)
+    target = setup.tracer()
+    restore, late = paused_restore(setup, target)
     for pid in tree_of(restore.pid):
         if machine.read(f"/proc/{pid}/comm").strip() == "nsrestore":
             os.kill(pid, signal.SIGKILL)
@@ -313,11 +313,11 @@ def test_killed(place):
     target.delete()
 
 
-def test_captures(place):
+def test_captures(setup):
     """checkpoints: a container that could trace CRIU is refused before CRIU starts"""
     for options in ({}, {"user": "1000"}):
-        source = place.tracer(**options)
-        text, status = place.run("checkpoint", "--pid", source.pid, "--id", "traces")
+        source = setup.tracer(**options)
+        text, status = setup.run("checkpoint", "--pid", source.pid, "--id", "traces")
         contains(text, "container-traces")
         equal(status != 0, True, "a refusal")
         equal(inside(source, "/tmp/reached"), "", "what it reached")
@@ -325,18 +325,18 @@ def test_captures(place):
         source.delete()
 
 
-def test_trusted(place):
+def test_trusted(setup):
     """checkpoints: CAP_SYS_PTRACE is no reason in a user namespace, in a privileged container, and in one
     that is trusted"""
     command = ["sleep", "1000001"]  # of the smallest image: for a user namespace all files are copied
     for options in ({"userns": True, "caps": ["CAP_SYS_PTRACE"]}, {"privileged": True}):
-        source = place.containerd.run("busybox", place.here.next_name("trusted"), command, **options)
-        place.must("checkpoint", "--pid", source.pid, "--id", "trusted", "--leave-running")
+        source = setup.containerd.run("busybox", setup.here.next_name("trusted"), command, **options)
+        setup.must("checkpoint", "--pid", source.pid, "--id", "trusted", "--leave-running")
         source.delete()
-    source = place.containerd.run("busybox", place.here.next_name("trusted"), command,
+    source = setup.containerd.run("busybox", setup.here.next_name("trusted"), command,
                                   caps=["CAP_SYS_PTRACE"])
-    text, status = place.run("checkpoint", "--pid", source.pid, "--id", "trusted")
+    text, status = setup.run("checkpoint", "--pid", source.pid, "--id", "trusted")
     contains(text, "container-traces")
     equal(status != 0, True, "a refusal")
-    place.must("checkpoint", "--pid", source.pid, "--id", "trusted", "--trust-container")
+    setup.must("checkpoint", "--pid", source.pid, "--id", "trusted", "--trust-container")
     source.delete()

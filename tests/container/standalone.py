@@ -42,7 +42,7 @@ def need_fault_points():
         raise Skip("this build has no fault points")
 
 
-class Place:
+class Setup:
     def __init__(self, here):
         self.here = here
         self.containerd = here.containerd("2.1", "runc")
@@ -165,24 +165,24 @@ def job_environment(name, **more):
             **more}
 
 
-def whole_story(place, image, command, name):
+def whole_story(setup, image, command, name):
     """From the job to two restored pods. The job's /tmp is a volume, that of the pods is not."""
-    volume = place.here.directory / f"tmp-{name}"
+    volume = setup.here.directory / f"tmp-{name}"
     volume.mkdir()
-    stale = place.signals / f"{name}.done"
+    stale = setup.signals / f"{name}.done"
     stale.write_text("of yesterday")
-    job = place.start(image, [SMART, *command], name="job", mounts=[(volume, "/tmp")],
+    job = setup.start(image, [SMART, *command], name="job", mounts=[(volume, "/tmp")],
                       env=job_environment(name))
     job.wait_text("CHECKPOINT_READY")
     says(job, "cold start: this is a checkpoint job")
     says(job, f"removed /checkpoint-signal/{name}.done")
     machine.wait_until(lambda: (volume / "checkpoint-ready").exists(), "the ready file")
-    place.snapshotctl("checkpoint", "--pid", job.pid, "--id", name, "--leave-running")
-    stale.write_text(place.done(name))
+    setup.snapshotctl("checkpoint", "--pid", job.pid, "--id", name, "--leave-running")
+    stale.write_text(setup.done(name))
     says(job, "saved; the job is done")
     equal(status_of(job), 0, "status of the job")
     model = re.search(r"loaded ([0-9a-f]{16})", job.text())[1]
-    pods = [place.pod(name, command, image=image, env={"COPY": copy}) for copy in ("one", "two")]
+    pods = [setup.pod(name, command, image=image, env={"COPY": copy}) for copy in ("one", "two")]
     for pod, copy in zip(pods, ("one", "two")):
         says(pod, f"running {model} as {copy}")
         equal("Falling back" in pod.text() or "loaded" in pod.text(), False, "a cold start")
@@ -191,35 +191,35 @@ def whole_story(place, image, command, name):
         equal(status_of(pod), 7, "status of the restored program")
 
 
-@pytest.fixture(name="place", scope="module")
-def place_in_bed(here):
-    return Place(here)
+@pytest.fixture(name="setup", scope="module")
+def setup_in_bed(here):
+    return Setup(here)
 
 
-def test_story_in_python(place):
+def test_story_in_python(setup):
     """From a checkpoint job to two restored pods: the example in Python"""
-    whole_story(place, "python", ["/usr/bin/python3", f"{BUNDLE}/examples/workload.py"], "python-1")
+    whole_story(setup, "python", ["/usr/bin/python3", f"{BUNDLE}/examples/workload.py"], "python-1")
 
 
-def test_story_in_c(place):
+def test_story_in_c(setup):
     """The same in C, in an image without any library"""
-    whole_story(place, "busybox", [f"{BUNDLE}/examples/workload"], "c-1")
+    whole_story(setup, "busybox", [f"{BUNDLE}/examples/workload"], "c-1")
 
 
-def test_story_without_a_shell(place):
+def test_story_without_a_shell(setup):
     """The same in an image with nothing but one program"""
     try:
-        place.containerd.pull("distroless")
+        setup.containerd.pull("distroless")
     except bed.Unavailable as reason:
         raise Skip(str(reason)) from None
-    whole_story(place, "distroless", [f"{BUNDLE}/examples/workload"], "c-2")
+    whole_story(setup, "distroless", [f"{BUNDLE}/examples/workload"], "c-2")
 
 
-def test_by_control_directory(place):
+def test_by_control_directory(setup):
     """The example where files in a control directory are the way"""
-    control = place.here.directory / "control"
+    control = setup.here.directory / "control"
     control.mkdir()
-    job = place.start("busybox", [f"{BUNDLE}/examples/workload"], mounts=[(control, "/control")],
+    job = setup.start("busybox", [f"{BUNDLE}/examples/workload"], mounts=[(control, "/control")],
                       privileged=False, env={"SNAPSHOT_CONTROL_DIR": "/control"})
     for name in ("ready-for-snapshot", "ready-for-checkpoint"):
         machine.wait_until(lambda name=name: (control / name).exists(), name)
@@ -227,20 +227,20 @@ def test_by_control_directory(place):
     says(job, "running ")
     job.kill(signal.SIGTERM)
     equal(status_of(job), 7, "status")
-    job = place.start("busybox", [f"{BUNDLE}/examples/workload"], mounts=[(control, "/control")],
+    job = setup.start("busybox", [f"{BUNDLE}/examples/workload"], mounts=[(control, "/control")],
                       privileged=False, env={"DYN_SNAPSHOT_CONTROL_DIR": "/control"})
     job.wait_text("ready: waiting")
     (control / "snapshot-complete").write_text("done\n")
     equal(status_of(job), 0, "status")
 
 
-def test_by_signals(place):
+def test_by_signals(setup):
     """The examples where signals are the way"""
     for image, command in (("busybox", [f"{BUNDLE}/examples/workload"]),
                            ("python", ["python3", f"{BUNDLE}/examples/workload.py"])):
         for number, status, said in ((signal.SIGUSR1, 0, "saved; the job is done"),
                                      (signal.SIGCONT, 7, "running ")):
-            job = place.start(image, command, privileged=False,
+            job = setup.start(image, command, privileged=False,
                               env={"DYN_READY_FOR_CHECKPOINT_FILE": "/tmp/ready-for-checkpoint"})
             job.wait_text("ready: waiting")
             job.kill(number)
@@ -253,81 +253,81 @@ def test_by_signals(place):
 # The restored program and its container
 
 
-def test_signals_and_status(place):
+def test_signals_and_status(setup):
     """Signals go in, the exit status comes out, orphans are reaped, the log can be read"""
-    container = place.restored()
+    container = setup.restored()
     contains(log_of(container), "Restore finished successfully")
     container.kill(signal.SIGHUP)
     says(container, "heard HUP")
     container.exec("sh", "-c", "sh -c 'sleep 0.2' & exit 0")
     ended(container)
-    second = place.restored()
+    second = setup.restored()
     second.kill(signal.SIGUSR1)
     says(second, "heard USR1")
     equal(status_of(second), 0, "status")
 
 
-def test_much_memory(place):
+def test_much_memory(setup):
     """Memory that is saved beside CRIU's images, of which two processes share a part"""
     command = ["/bin/workload", "forked-memory", "--dir", "/tmp"]
-    source = place.start("distroless", command, name="source")
+    source = setup.start("distroless", command, name="source")
     source.wait_text("ready")
-    place.snapshotctl("checkpoint", "--pid", source.pid, "--id", "much")
-    place.done("much")
-    container = place.pod("much", command, image="distroless")
+    setup.snapshotctl("checkpoint", "--pid", source.pid, "--id", "much")
+    setup.done("much")
+    container = setup.pod("much", command, image="distroless")
     says(container, "continues")
     container.kill(signal.SIGUSR1)
     says(container, "ok 1")
 
 
-def test_nothing_is_left(place):
+def test_nothing_is_left(setup):
     """The restore leaves its log and the marker in the container, and nothing else"""
-    container = place.restored()
+    container = setup.restored()
     seen = container.exec("sh", "-c", "find / -xdev -mtime -1 -type f | sort; ls -A /run; "
                           "ls -A " + BUNDLE + "/run").stdout.split()
     equal(seen, ["/tmp/criu-restore.log", "/tmp/dynamo-restored"], "new files")
     ended(container)
 
 
-def test_marker_elsewhere(place):
+def test_marker_elsewhere(setup):
     """DYN_RESTORE_MARKER_FILE, in a directory that is not there yet"""
-    name = place.snapshot("elsewhere", env={"MARKER": "/run/a/b/marker"})
-    container = place.pod(name, env={"DYN_RESTORE_MARKER_FILE": "/run/a/b/marker"})
+    name = setup.snapshot("elsewhere", env={"MARKER": "/run/a/b/marker"})
+    container = setup.pod(name, env={"DYN_RESTORE_MARKER_FILE": "/run/a/b/marker"})
     says(container, "sees restored")
     ended(container)
 
 
-def test_marker_of_another_name(place):
+def test_marker_of_another_name(setup):
     """A program that looks for another marker than the one that is written: the log says so"""
-    name = place.snapshot("renamed", env={"MARKER": "/tmp/first", "DYN_RESTORE_MARKER_FILE": "/tmp/first"})
-    container = place.pod(name, env={"DYN_RESTORE_MARKER_FILE": "/tmp/second"})
+    name = setup.snapshot("renamed", env={"MARKER": "/tmp/first", "DYN_RESTORE_MARKER_FILE": "/tmp/first"})
+    container = setup.pod(name, env={"DYN_RESTORE_MARKER_FILE": "/tmp/second"})
     says(container, "looks for the marker /tmp/first, but this restore writes /tmp/second")
     container.exec("touch", "/tmp/first")
     says(container, "sees")
     ended(container)
 
 
-def test_marker_in_memory(place):
+def test_marker_in_memory(setup):
     """The marker is seen in a tmpfs that only the restored processes have"""
-    name = place.snapshot("memory", tmpfs=["/tmp"])
-    container = place.pod(name)
+    name = setup.snapshot("memory", tmpfs=["/tmp"])
+    container = setup.pod(name)
     says(container, "sees restored")
     equal(container.exec("ls", "/tmp/dynamo-restored", check=False).returncode != 0, True,
           "seen from outside")
     ended(container)
 
 
-def test_stale_files(place):
+def test_stale_files(setup):
     """A marker of an earlier container neither misleads a cold start nor stays after a failure"""
-    volume = place.here.directory / "stale"
+    volume = setup.here.directory / "stale"
     volume.mkdir()
     (volume / "dynamo-restored").write_text("restored")
     look = ("/bin/sh", "-c", f"ls -A /tmp; {UNTIL_TOLD}")
-    container = place.pod("missing", look, mounts=[(volume, "/tmp")])
+    container = setup.pod("missing", look, mounts=[(volume, "/tmp")])
     is_cold(container, "removed /tmp/dynamo-restored, the restore marker of an earlier run")
     equal(os.listdir(volume), [], "what is left")
     need_fault_points()
-    container = place.pod(place.snapshot(), look, mounts=[(volume, "/tmp")],
+    container = setup.pod(setup.snapshot(), look, mounts=[(volume, "/tmp")],
                           env={"STASIS_FAULT": "restore-resumed"})
     has_fallen_back(container)
     equal("dynamo-restored" in os.listdir(volume), False, "a marker after a failure")
@@ -336,77 +336,77 @@ def test_stale_files(place):
 # When to restore, and when not
 
 
-def test_cold_starts(place):
+def test_cold_starts(setup):
     """No checkpoint, an incomplete one, one that failed, one of another program: cold start"""
-    name = place.snapshot()
+    name = setup.snapshot()
     cases = {"missing": "there is no /checkpoints/missing", "": "DYN_CHECKPOINT_HASH is not set",
              "../web": "not the name of a snapshot"}
-    place.done("failed", False, error="disk full")
-    shutil.copytree(place.store / name / "versions", place.store / "failed" / "versions")
+    setup.done("failed", False, error="disk full")
+    shutil.copytree(setup.store / name / "versions", setup.store / "failed" / "versions")
     cases["failed"] = "the checkpoint in /checkpoints/failed failed: disk full"
-    shutil.copytree(place.store / name / "versions", place.store / "undone" / "versions")
+    shutil.copytree(setup.store / name / "versions", setup.store / "undone" / "versions")
     cases["undone"] = "checkpoint.done is missing"
-    place.done("foreign")
-    (place.store / "foreign/inventory.img").write_text("")
+    setup.done("foreign")
+    (setup.store / "foreign/inventory.img").write_text("")
     cases["foreign"] = "no complete snapshot of Stasis"
     for snapshot, reason in cases.items():
-        container = place.pod(snapshot)
+        container = setup.pod(snapshot)
         is_cold(container, reason)
-    equal(status_of(place.pod("missing", ())), 1, "status without a command")
+    equal(status_of(setup.pod("missing", ())), 1, "status without a command")
 
 
-def test_damaged(place):
+def test_damaged(setup):
     """A damaged snapshot: cold start, with the code; and the same where CRIU does not work"""
-    shutil.copytree(place.store / place.snapshot(), place.store / "damaged")
-    pages = max((place.store / "damaged/versions/1/criu").glob("pages-*.img"),
+    shutil.copytree(setup.store / setup.snapshot(), setup.store / "damaged")
+    pages = max((setup.store / "damaged/versions/1/criu").glob("pages-*.img"),
                 key=lambda path: path.stat().st_size)
     data = bytearray(pages.read_bytes())
     data[len(data) // 2] ^= 1
     pages.write_bytes(data)
-    container = place.pod("damaged")
+    container = setup.pod("damaged")
     has_fallen_back(container, "The restore failed (snapshot-damaged;")
-    broken = place.here.directory / "broken"
+    broken = setup.here.directory / "broken"
     broken.mkdir()
-    container = place.pod(place.snapshot(), mounts=[(broken, f"{BUNDLE}/criu", "rbind,ro")])
+    container = setup.pod(setup.snapshot(), mounts=[(broken, f"{BUNDLE}/criu", "rbind,ro")])
     has_fallen_back(container, "criu-missing")
 
 
-def test_waits_for_the_checkpoint(place):
+def test_waits_for_the_checkpoint(setup):
     """WAIT_FOR_CHECKPOINT: the snapshot comes later, and is complete only with checkpoint.done. The
     program gets a signal that came before it"""
-    name = place.snapshot()
+    name = setup.snapshot()
     for value, later in (("1", "later-1"), ("true", "later-2")):
-        container = place.pod(later, env={"WAIT_FOR_CHECKPOINT": value})
+        container = setup.pod(later, env={"WAIT_FOR_CHECKPOINT": value})
         container.wait_text("waiting for the snapshot, which this container restores itself")
-        shutil.copytree(place.store / name / "versions", place.store / later / "versions")
-        place.done(later, False, error="not this time")
+        shutil.copytree(setup.store / name / "versions", setup.store / later / "versions")
+        setup.done(later, False, error="not this time")
         container.kill(signal.SIGUSR1)
-        place.done(later)
+        setup.done(later)
         says(container, "heard USR1")
         equal(status_of(container), 0, "status")
 
 
-def test_waits_no_longer(place):
+def test_waits_no_longer(setup):
     """RESTORE_WAIT_TIMEOUT ends the wait, and says what was missing"""
-    container = place.pod("never", env={"WAIT_FOR_CHECKPOINT": "1", "RESTORE_WAIT_TIMEOUT": "1"})
+    container = setup.pod("never", env={"WAIT_FOR_CHECKPOINT": "1", "RESTORE_WAIT_TIMEOUT": "1"})
     has_fallen_back(container, "No restore within 1 seconds: there is no /checkpoints/never")
 
 
-def test_without_the_smart_one(place):
+def test_without_the_smart_one(setup):
     """restore-entrypoint alone waits; SKIP_WAIT_FOR_CHECKPOINT makes it look once"""
-    container = place.pod("not-yet", entrypoint=RESTORE, env={"SKIP_WAIT_FOR_CHECKPOINT": "1"})
+    container = setup.pod("not-yet", entrypoint=RESTORE, env={"SKIP_WAIT_FOR_CHECKPOINT": "1"})
     is_cold(container, "there is no /checkpoints/not-yet")
-    container = place.restored("web", entrypoint=RESTORE, env={"SKIP_WAIT_FOR_CHECKPOINT": "1"})
+    container = setup.restored("web", entrypoint=RESTORE, env={"SKIP_WAIT_FOR_CHECKPOINT": "1"})
     ended(container)
 
 
-def test_triggered(place):
+def test_triggered(setup):
     """RESTORE_TRIGGER: a file that names a snapshot starts the restore; an old one does not"""
-    name = place.snapshot()
-    folder = place.here.directory / "trigger"
+    name = setup.snapshot()
+    folder = setup.here.directory / "trigger"
     folder.mkdir()
     (folder / "now").write_text(f"/checkpoints/{name}")
-    container = place.pod(None, entrypoint=RESTORE, mounts=[(folder, "/trigger")],
+    container = setup.pod(None, entrypoint=RESTORE, mounts=[(folder, "/trigger")],
                           env={"RESTORE_TRIGGER": "/trigger/now"})
     container.wait_text("waiting for the snapshot")
     (folder / "new").write_text(f"/checkpoints/{name}/\n")
@@ -415,72 +415,72 @@ def test_triggered(place):
     ended(container)
 
 
-def test_location_and_older_names(place):
+def test_location_and_older_names(setup):
     """DYN_CHECKPOINT_LOCATION, and the older names of hash and path"""
-    name = place.snapshot()
-    container = place.pod(None, env={"DYN_CHECKPOINT_PATH": None,
+    name = setup.snapshot()
+    container = setup.pod(None, env={"DYN_CHECKPOINT_PATH": None,
                                      "DYN_CHECKPOINT_LOCATION": f"/checkpoints/{name}"})
     says(container, "sees restored")
     ended(container)
-    container = place.pod(None, env={"DYN_CHECKPOINT_PATH": None, "DYNAMO_CHECKPOINT_HASH": name,
+    container = setup.pod(None, env={"DYN_CHECKPOINT_PATH": None, "DYNAMO_CHECKPOINT_HASH": name,
                                      "DYNAMO_CHECKPOINT_PATH": "/checkpoints"})
     says(container, "sees restored")
     ended(container)
 
 
-def test_default_command(place):
+def test_default_command(setup):
     """DEFAULT_CMD is the command of a cold start that was given none"""
-    container = place.pod("missing", (), env={"DEFAULT_CMD": f"sh -c \"{UNTIL_TOLD}\""})
+    container = setup.pod("missing", (), env={"DEFAULT_CMD": f"sh -c \"{UNTIL_TOLD}\""})
     is_cold(container)
 
 
 # Variables for CRIU
 
 
-def test_criu_log_level(place):
+def test_criu_log_level(setup):
     """CRIU_LOG_LEVEL: everything by default, next to nothing with 0"""
     lengths = {}
     for level in (None, "0", "9"):
-        container = place.restored("web", env={"CRIU_LOG_LEVEL": level} if level else {})
+        container = setup.restored("web", env={"CRIU_LOG_LEVEL": level} if level else {})
         lengths[level] = len(log_of(container))
         says(container, "not 0 to 4; using 4" if level == "9" else "")
         ended(container)
     equal(lengths["0"] * 10 < lengths[None], True, f"lengths of logs {lengths}")
 
 
-def test_criu_work_directory(place):
+def test_criu_work_directory(setup):
     """CRIU_WORK_DIR: CRIU works and leaves its log of a failure there"""
-    work = place.here.directory / "work"
+    work = setup.here.directory / "work"
     work.mkdir()
-    container = place.restored("web", env={"CRIU_WORK_DIR": "/work"}, mounts=[(work, "/work")])
+    container = setup.restored("web", env={"CRIU_WORK_DIR": "/work"}, mounts=[(work, "/work")])
     # The program runs a moment before the restore has cleared away.
     machine.wait_until(lambda: os.listdir(work) == [], "nothing left by a restore that worked")
     ended(container)
     need_fault_points()
-    container = place.pod("web", env={"CRIU_WORK_DIR": "/work", "STASIS_FAULT": "restore-resumed"},
+    container = setup.pod("web", env={"CRIU_WORK_DIR": "/work", "STASIS_FAULT": "restore-resumed"},
                           mounts=[(work, "/work")])
     has_fallen_back(container, "The restore failed (injected")
     equal(len(list(work.glob(".logs/*/restore.log"))), 1, "logs in the work directory")
-    container = place.pod("web", env={"CRIU_WORK_DIR": "/proc/none"})
+    container = setup.pod("web", env={"CRIU_WORK_DIR": "/proc/none"})
     has_fallen_back(container)
 
 
-def test_criu_timeout(place):
+def test_criu_timeout(setup):
     """CRIU_TIMEOUT: a restore that takes longer is undone"""
     need_fault_points()
-    name = place.snapshot()
-    container = place.pod(name, env={"CRIU_TIMEOUT": "1", "STASIS_FAULT": "restore-supervisor:stop"})
+    name = setup.snapshot()
+    container = setup.pod(name, env={"CRIU_TIMEOUT": "1", "STASIS_FAULT": "restore-supervisor:stop"})
     has_fallen_back(container, "longer than the 1 seconds of CRIU_TIMEOUT")
-    container = place.restored(env={"CRIU_TIMEOUT": "100"})
+    container = setup.restored(env={"CRIU_TIMEOUT": "100"})
     ended(container)
 
 
-def test_told_to_end(place):
+def test_termination_request(setup):
     """An end that is asked for in the middle of a restore undoes it; later the program gets it"""
     need_fault_points()
-    name = place.snapshot()
+    name = setup.snapshot()
     for point, status in (("restore-supervisor", 128 + signal.SIGTERM), ("restore-resumed", 7)):
-        container = place.pod(name, env={"STASIS_FAULT": f"{point}:stop"})
+        container = setup.pod(name, env={"STASIS_FAULT": f"{point}:stop"})
         stopped = machine.wait_until(lambda top=container.pid: stopped_below(top),
                                      "the fault point")
         container.kill(signal.SIGTERM)
@@ -495,31 +495,31 @@ def stopped_below(pid):
     return None
 
 
-def test_explained_variables(place):
+def test_explained_variables(setup):
     """Variables that mean nothing for our snapshots are accepted, and the log says what happens"""
     names = ("CRIU_SKIP_IN_FLIGHT", "CRIU_AUTO_DEDUP", "CRIU_LAZY_PAGES")
-    place.snapshot()
-    container = place.restored(env={**{name: "true" for name in names},
+    setup.snapshot()
+    container = setup.restored(env={**{name: "true" for name in names},
                                     "CUDA_PLUGIN_DIR": "/usr/local/lib/criu"})
     for name in (*names, "CUDA_PLUGIN_DIR"):
         says(container, name)
     ended(container)
-    contains(place.snapshotctl("verify", "web"), "is sound")
-    container = place.restored()
+    contains(setup.snapshotctl("verify", "web"), "is sound")
+    container = setup.restored()
     for name in (*names, "CUDA_PLUGIN_DIR"):
         equal(name in container.text(), False, f"{name} where it is not set")
     ended(container)
 
 
-def test_debugging(place):
+def test_debugging(setup):
     """DEBUG: the container stays as it is after a failure, and its log describes GPUs and
     namespaces"""
     need_fault_points()
-    tools = place.here.directory / "tools"
+    tools = setup.here.directory / "tools"
     tools.mkdir()
     (tools / "nvidia-smi").write_text("#!/bin/sh\necho GPU 0: \"$@\"\n")
     (tools / "nvidia-smi").chmod(0o755)
-    container = place.pod(place.snapshot(), mounts=[(tools, "/tools")],
+    container = setup.pod(setup.snapshot(), mounts=[(tools, "/tools")],
                           env={"DEBUG": "1", "STASIS_FAULT": "restore-resumed",
                                "CUDA_VISIBLE_DEVICES": "0,1", "PATH": "/tools:/bin"})
     for part in ("GPU 0: -L", "CUDA_VISIBLE_DEVICES is 0,1", "namespace pid:[", "/dev/nvidia",
@@ -534,45 +534,45 @@ def test_debugging(place):
 # Who may
 
 
-def test_unprivileged(place):
+def test_unprivileged(setup):
     """Not privileged: it says what is missing, waits for an agent, and is restored into by one"""
-    name = place.snapshot("plain", privileged=False)
+    name = setup.snapshot("plain", privileged=False)
     for options in ({}, {"caps": ALL_CAPABILITIES_BUT_TIME}):
-        container = place.pod(name, privileged=False, env={"RESTORE_WAIT_TIMEOUT": "120"}, **options)
+        container = setup.pod(name, privileged=False, env={"RESTORE_WAIT_TIMEOUT": "120"}, **options)
         container.wait_text("waiting for a restore by an agent: it lacks capabilities")
         says(container, "SYS_TIME")
-        place.snapshotctl("restore", name, "--container-pid", container.pid, "--marker",
+        setup.snapshotctl("restore", name, "--container-pid", container.pid, "--marker",
                           "/tmp/dynamo-restored")
         says(container, "sees restored")
         ended(container)
-    container = place.pod(name, privileged=False, env={"RESTORE_WAIT_TIMEOUT": "1"})
+    container = setup.pod(name, privileged=False, env={"RESTORE_WAIT_TIMEOUT": "1"})
     has_fallen_back(container, "own-privileges")
 
 
-def test_other_reasons_for_an_agent(place):
+def test_other_reasons_for_an_agent(setup):
     """A control directory, STASIS_RESTORE_BY, and an image without the bundle"""
-    name = place.snapshot()
+    name = setup.snapshot()
     for env, reason in (({"SNAPSHOT_CONTROL_DIR": "/control"}, "there is a control directory"),
                         ({"STASIS_RESTORE_BY": "agent"}, "STASIS_RESTORE_BY"),
                         ({"STASIS_BUNDLE": "/nowhere"}, "can't restore by itself: /nowhere/lib")):
-        container = place.pod(name, env={"RESTORE_WAIT_TIMEOUT": "1", **env})
+        container = setup.pod(name, env={"RESTORE_WAIT_TIMEOUT": "1", **env})
         has_fallen_back(container, reason)
-    container = place.pod(name, env={"SNAPSHOT_CONTROL_DIR": "/control",
+    container = setup.pod(name, env={"SNAPSHOT_CONTROL_DIR": "/control",
                                      "STASIS_RESTORE_BY": "here"})
     says(container, "sees restored")
     ended(container)
 
 
-def test_not_from_the_host(place):
+def test_not_from_the_host(setup):
     """--here is refused where there is no container around, and beside another target"""
-    name = place.snapshot()
+    name = setup.snapshot()
     for words, code in ((["--here"], "target-unfit"),
                         (["--here", "--container-pid", "1"], "usage"),
                         (["--container-pid", "1", "--marker", "tmp/x"], "usage"),
                         (["--marker", "/tmp/x"], "usage")):
-        done = subprocess.run([SNAPSHOTCTL, "--json", "--root", str(place.store), "restore", name,
+        done = subprocess.run([SNAPSHOTCTL, "--json", "--root", str(setup.store), "restore", name,
                                *words], capture_output=True, text=True, check=False,
-                              env={**os.environ, "STASIS_RUN": str(place.here.directory / "run")})
+                              env={**os.environ, "STASIS_RUN": str(setup.here.directory / "run")})
         seen = json.loads(done.stdout)["error"]["code"]
         if words == ["--here"] and in_a_container():
             continue

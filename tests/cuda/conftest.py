@@ -4,7 +4,7 @@ import os
 import shutil
 
 import pytest
-from support import Place
+from support import Setup
 
 
 def pytest_configure(config):
@@ -19,11 +19,11 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if item not in deselected]
 
 
-@pytest.fixture(name="place")
-def temporary_place(pytestconfig):
+@pytest.fixture(name="setup")
+def temporary_setup(pytestconfig):
     if os.geteuid() != 0:
         pytest.skip("needs root")
     criu = pytestconfig.getoption("--criu")
-    place = Place(shutil.which(criu) or criu, pytestconfig.getoption("--real"))
-    yield place
-    place.close()
+    setup = Setup(shutil.which(criu) or criu, pytestconfig.getoption("--real"))
+    yield setup
+    setup.close()

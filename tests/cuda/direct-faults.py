@@ -47,22 +47,22 @@ def fault_capture(source, point, how, *options):
         raise Failure(f"{point} {how} {options}: {failure}") from None
 
 
-def test_capture_fails_at_every_point(place):
-    source = never_pauses(place)
+def test_capture_fails_at_every_point(setup):
+    source = never_pauses(setup)
     for point in points_of("capture-", "image-", without=("capture-continued", "capture-resumed")):
         for how in ("fail", "kill"):
             fault_capture(source, point, how)
 
 
-def test_capture_with_leave_running_fails_at_every_point(place):
-    source = never_pauses(place)
+def test_capture_with_leave_running_fails_at_every_point(setup):
+    source = never_pauses(setup)
     for point in points_of("capture-", "image-", without=("capture-committed",)):
         for how in ("fail", "kill"):
             fault_capture(source, point, how, "--leave-running")
 
 
-def test_restore_fails_at_every_point(place):
-    source = never_pauses(place)
+def test_restore_fails_at_every_point(setup):
+    source = never_pauses(setup)
     source.save()
     for point in points_of("restore-"):
         for how in ("fail", "kill"):
@@ -98,39 +98,39 @@ def kill_at(source, victims, moment, *arguments):
     return source.end(running), len(killed)
 
 
-def kills(place, whole):
+def kills(setup, whole):
     """Victims and moments: the same each time, and others with another STASIS_SEED."""
     chance = random.Random(os.environ.get("STASIS_SEED", "1"))
     for number in range(int(os.environ.get("STASIS_ROUNDS", "2")) * len(VICTIMS)):
         yield VICTIMS[number % len(VICTIMS)], chance.uniform(0, whole)
 
 
-def test_capture_survives_kills(place):
+def test_capture_survives_kills(setup):
     # At many moments. Nobody may have the only descriptor of the program's memory.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     start = time.monotonic()
     source.save("--leave-running")
-    for number, (victims, moment) in enumerate(kills(place, time.monotonic() - start)):
+    for number, (victims, moment) in enumerate(kills(setup, time.monotonic() - start)):
         options = ["--leave-running"] if number % 3 else []
         done, killed = kill_at(source, victims, moment, "checkpoint", source.name, *options)
         try:
             check(done.status == 0 or killed, str(done))
             source.settled()
             if "criu" in victims and done.status != 0 and not alive(source.pid):
-                source = never_pauses(place)  # CRIU was just looking into a thread, which is lost
+                source = never_pauses(setup)  # CRIU was just looking into a thread, which is lost
             source.unhurt()
         except Failure as failure:
             raise Failure(f"{victims} killed after {moment:.3f} s, {options}: {failure}\n{done}") \
                 from None
 
 
-def test_restore_survives_kills(place):
+def test_restore_survives_kills(setup):
     # All of it runs, or nothing of it.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     source.save()
     start = time.monotonic()
     source.restore()
-    for victims, moment in kills(place, time.monotonic() - start):
+    for victims, moment in kills(setup, time.monotonic() - start):
         source.must("stop", source.name)
         done, killed = kill_at(source, victims, moment, "restore", source.name, "--detach")
         try:
@@ -148,13 +148,13 @@ def test_restore_survives_kills(place):
 # The driver fails, or does not answer
 
 
-def test_capture_with_a_driver_that_fails(place):
+def test_capture_with_a_driver_that_fails(setup):
     # Also on the way back: then the memory returns as soon as the driver lets it.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     for call in ("export", "import", "map", "reserve", "create", "lock", "checkpoint"):
-        place.machine(f"fail {call} 999")
+        setup.machine(f"fail {call} 999")
         done = source.call("checkpoint", source.name)
-        place.machine()
+        setup.machine()
         check(done.status == 0 or done.code.startswith(("cuda-", "gpu-memory-")), f"{call}: {done}")
         source.settled()
         check(alive(source.pid) == (done.status != 0), f"{call}: {done}")
@@ -168,17 +168,17 @@ def asleep(pid):
     return sum(call in ("35", "230") for call in calls)
 
 
-def test_capture_with_a_driver_that_hangs(place):
+def test_capture_with_a_driver_that_hangs(setup):
     # The time limit counts, whatever the program or the driver does.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     for call in ("export", "create"):
-        place.machine(f"hang {call}")
+        setup.machine(f"hang {call}")
         if call == "create":
             wait_until(lambda: asleep(source.pid) > 1, "a call that does not end")
         start = time.monotonic()
         done = source.call("checkpoint", source.name, "--timeout", 2)
         seconds = time.monotonic() - start
-        place.machine()
+        setup.machine()
         check(done.status == 1 and done.code.startswith(("cuda-", "gpu-memory-")), f"{call}: {done}")
         check(seconds < 100, f"{call}: {seconds} s")
         source.settled()
@@ -187,8 +187,8 @@ def test_capture_with_a_driver_that_hangs(place):
     source.verify_sums()
 
 
-def test_capture_of_a_stopped_program(place):
-    source = never_pauses(place)
+def test_capture_of_a_stopped_program(setup):
+    source = never_pauses(setup)
     os.kill(source.pid, signal.SIGSTOP)
     start = time.monotonic()
     done = source.call("checkpoint", source.name, "--timeout", 2)
@@ -201,9 +201,9 @@ def test_capture_of_a_stopped_program(place):
     source.verify_sums()
 
 
-def test_program_that_is_stopped_before_its_memory_returns(place):
+def test_program_that_is_stopped_before_its_memory_returns(setup):
     # It gets its memory when it continues, also if the capture has ended by then.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-device-memory-saved:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
@@ -217,12 +217,12 @@ def test_program_that_is_stopped_before_its_memory_returns(place):
     source.verify_sums()
 
 
-def test_source_that_is_lost_when_it_continues(place):
+def test_source_that_is_lost_when_it_continues(setup):
     # Others have the memory that its CUDA context needs again. The snapshot is the only copy then.
-    source = never_pauses(place)
-    place.machine(f"fail-pid {source.pid} restore 2 failed")
+    source = never_pauses(setup)
+    setup.machine(f"fail-pid {source.pid} restore 2 failed")
     done = source.call("checkpoint", source.name, "--leave-running")
-    place.machine()
+    setup.machine()
     check(done.code == "cuda-failed-state" and "The snapshot is complete" in done.errors, str(done))
     source.must("stop", source.name, "--timeout", 0)
     source.saved_count = source.count
@@ -230,42 +230,42 @@ def test_source_that_is_lost_when_it_continues(place):
     source.verify_sums()
 
 
-def test_memory_that_returns_at_the_second_attempt(place):
+def test_memory_that_returns_at_the_second_attempt(setup):
     # The driver has mapped it, and then refuses access to it.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-device-memory-saved:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
-    place.machine("fail access 999")
+    setup.machine("fail access 999")
     os.kill(running.pid, signal.SIGCONT)
     done = source.end(running)
-    place.machine()
+    setup.machine()
     check(done.code == "gpu-memory-failed", str(done))
     source.settled()
     source.verify_sums()
 
 
-def test_stacks_that_do_not_fit_for_a_while(place):
+def test_stacks_that_do_not_fit_for_a_while(setup):
     # The program waits for them. Stacks that can't be freed don't prevent a checkpoint.
-    source = odd(place, "quiet")
+    source = odd(setup, "quiet")
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-device-memory-saved:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
-    place.machine("fail limit 2")
+    setup.machine("fail limit 2")
     os.kill(running.pid, signal.SIGCONT)
     done = source.end(running)
-    place.machine()
+    setup.machine()
     check(done.status != 0 and "cuCtxSetLimit" in done.errors, str(done))
     source.settled()
     source.verify()
-    place.machine("fail limit 999")
+    setup.machine("fail limit 999")
     saved_twice(source)
 
 
-def test_capture_onto_a_full_disk(place):
-    store = place.folder / "small"
+def test_capture_onto_a_full_disk(setup):
+    store = setup.folder / "small"
     store.mkdir()
-    source = never_pauses(place)
+    source = never_pauses(setup)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=12m", "tmpfs", store], check=True)
     try:
         for options in ([], ["--leave-running"]):

@@ -26,8 +26,8 @@ pytestmark = pytest.mark.fake_only
 SYS_PIDFD_GETFD = 438
 
 
-def test_again_and_again(place):
-    source = never_pauses(place)
+def test_again_and_again(setup):
+    source = never_pauses(setup)
     for _ in range(3):
         source.save("--leave-running")
         source.verify_sums()
@@ -36,8 +36,8 @@ def test_again_and_again(place):
         source.verify_sums()
 
 
-def test_compressed(place):
-    source = never_pauses(place)
+def test_compressed(setup):
+    source = never_pauses(setup)
     for method in ("lz4", "zstd", "auto"):
         source.save("--compress", method)
         source.restore()
@@ -56,45 +56,45 @@ def card_of_all():
         card.unlink()
 
 
-def test_program_of_another_user(place):
+def test_program_of_another_user(setup):
     # It has neither root's rights nor its files.
-    place.folder.chmod(0o755)
+    setup.folder.chmod(0o755)
     with card_of_all():  # only root can make one
-        source = Program(place, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, options=("--user", "nobody"))
+        source = Program(setup, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, options=("--user", "nobody"))
         check(status_field(source.pid, source.pid, "Uid").split()[0] != "0", "it runs as root")
         saved_twice(source)
 
 
-def test_user_with_many_pieces(place):
+def test_user_with_many_pieces(setup):
     # Unless a program has rights, the kernel compares its limit of open files with the number of
     # descriptors that its user has in sockets: those of its memory, and of other programs.
-    place.folder.chmod(0o755)
+    setup.folder.chmod(0o755)
     with card_of_all():
-        first, second = (Program(place, "sh", "-c", "ulimit -Sn 64; exec \"$@\"", "-",
+        first, second = (Program(setup, "sh", "-c", "ulimit -Sn 64; exec \"$@\"", "-",
                                  program("CUDA_ODD_WORKLOAD"), "--pieces", 40, "quiet",
                                  options=("--user", "nobody")) for _ in range(2))
         saved_twice(first)
         saved_twice(second)
 
 
-def test_monitor_of_wandb(place):
+def test_monitor_of_wandb(setup):
     # It uses NVML all the time, so the advice names its switch.
-    monitor = place.folder / "gpu_stats"
+    monitor = setup.folder / "gpu_stats"
     monitor.write_text("#!/bin/sh\nexec 3</dev/nvidia-stand-in\necho ready\nwhile sleep 1; do :; done\n")
     monitor.chmod(0o755)
     with card_of_all():
-        source = Program(place, monitor)
+        source = Program(setup, monitor)
         done = source.call("checkpoint", source.name)
     check(done.code == "nvidia-without-cuda" and "the GPU monitor of wandb" in done.errors and
           "WANDB_X_DISABLE_STATS=true" in done.errors, str(done))
 
 
-def test_two_captures_at_once(place):
+def test_two_captures_at_once(setup):
     # Of different stores, which don't know of each other: one at most gets the program.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     for _ in range(5):
         both = [source.start("checkpoint", "--pid", source.pid, "--id", "same", "--leave-running",
-                             "--store", place.folder / name) for name in ("here", "there")]
+                             "--store", setup.folder / name) for name in ("here", "there")]
         done = [source.end(running) for running in both]
         check(all(each.status == 0 or each.code for each in done), str(done))
         source.settled()
@@ -104,9 +104,9 @@ def test_two_captures_at_once(place):
     source.verify_sums()
 
 
-def test_memory_stays_away_while_it_is_copied(place):
+def test_memory_stays_away_while_it_is_copied(setup):
     # CRIU has ended by then, and the other threads of the program run.
-    source = never_pauses(place)
+    source = never_pauses(setup)
     running = source.start("checkpoint", source.name, "--leave-running",
                            fault="capture-continued:stop")
     wait_until(lambda: stopped(running.pid), "the end of the dump")
@@ -126,29 +126,29 @@ def test_memory_stays_away_while_it_is_copied(place):
 # Memory
 
 
-def limited(place, limit, *more):
-    return Program(place, "sh", "-c", f"ulimit -Sn {limit}; exec \"$@\"", "-",
+def limited(setup, limit, *more):
+    return Program(setup, "sh", "-c", f"ulimit -Sn {limit}; exec \"$@\"", "-",
                    program("CUDA_ODD_WORKLOAD"), *more, "quiet")
 
 
-def test_few_descriptors(place):
+def test_few_descriptors(setup):
     # Too few to open those of all pieces once more. What is freed is free all the same.
-    source = limited(place, 64, "--pieces", 40)
+    source = limited(setup, 64, "--pieces", 40)
     source.verify()
     saved_twice(source)
     used = int(source.ask(signal.SIGUSR2, "used .*").split()[1])
     check(used < 3 * (2 << 20), f"one piece is left, and {used} bytes are in use")
     wait_until(lambda: source.lines()[-1] == "ready", "new memory")
-    kept = held_memory(source.pid)
+    kept = kept_memory(source.pid)
     check(kept <= 40 * (2 << 20), f"{kept} bytes are kept for 40 pieces")
     limits = pathlib.Path(f"/proc/{source.pid}/limits").read_text()
     check(re.search(r"Max open files +64 ", limits), limits)
 
 
-def test_fewer_descriptors_than_pieces(place):
+def test_fewer_descriptors_than_pieces(setup):
     # Neither the command nor its helpers may open all pieces at once. CRIU needs more than that, and so
     # does the stand-in to make the memory again.
-    source = odd(place, "quiet", "--pieces", 300)
+    source = odd(setup, "quiet", "--pieces", 300)
     source.wrapper = ["prlimit", "--nofile=256"]
     source.must("suspend", source.name)
     source.wrapper = []
@@ -156,7 +156,7 @@ def test_fewer_descriptors_than_pieces(place):
     source.verify()
 
 
-def held_memory(pid):
+def kept_memory(pid):
     """Bytes of device memory that descriptors of a process keep, also those on their way."""
     pidfd, seen = os.pidfd_open(pid), {}
 
@@ -185,30 +185,30 @@ def held_memory(pid):
     return sum(seen.values())
 
 
-def test_the_driver_gets_memory_back(place):
+def test_the_driver_gets_memory_back(setup):
     # What is freed after a restore is free, though descriptors had kept it.
     pieces, size = 300, 2 << 20
-    source = odd(place, "quiet", "--pieces", pieces)
+    source = odd(setup, "quiet", "--pieces", pieces)
     for _ in range(2):
         source.save()
         source.restore()
         source.verify()
-        check(held_memory(source.pid) >= pieces * size, "descriptors keep it")
+        check(kept_memory(source.pid) >= pieces * size, "descriptors keep it")
         used = int(source.ask(signal.SIGUSR2, "used .*").split()[1])
         check(used < 3 * size, f"one piece is left, and {used} bytes are in use")
         wait_until(lambda: source.lines()[-1] == "ready", "new memory")
-        kept = held_memory(source.pid)
+        kept = kept_memory(source.pid)
         check(kept <= pieces * size, f"{kept} bytes are kept for {pieces} pieces")
         source.verify()
 
 
-def test_memory_is_the_source_s_again_before_the_snapshot_is_complete(place):
+def test_memory_is_the_source_s_again_before_the_snapshot_is_complete(setup):
     # What it frees from then on is free.
-    source = odd(place, "quiet")
+    source = odd(setup, "quiet")
     running = source.start("checkpoint", source.name, "--leave-running", fault="capture-seal:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
     # The process that has copied it may still be about to end.
-    wait_until(lambda: not any(held_memory(pid) for pid in tree(running.pid) if alive(pid)),
+    wait_until(lambda: not any(kept_memory(pid) for pid in tree(running.pid) if alive(pid)),
                "the end of all copies of its descriptors")
     os.kill(running.pid, signal.SIGCONT)
     done = source.end(running)
@@ -216,9 +216,9 @@ def test_memory_is_the_source_s_again_before_the_snapshot_is_complete(place):
     source.verify()
 
 
-def test_first_memory_during_a_capture(place):
+def test_first_memory_during_a_capture(setup):
     # The way to save it was chosen before. The capture begins again with another one.
-    source = odd(place, "grows", "--size", 1)
+    source = odd(setup, "grows", "--size", 1)
     running = source.start("checkpoint", source.name, fault="capture-stage:stop")
     attempts = 0
     while running.poll() is None:
@@ -235,8 +235,8 @@ def test_first_memory_during_a_capture(place):
     source.verify()
 
 
-def test_suspend_with_first_memory(place):
-    source = odd(place, "grows", "--size", 1)
+def test_suspend_with_first_memory(setup):
+    source = odd(setup, "grows", "--size", 1)
     running = source.start("suspend", source.name, fault="suspend-begun:stop")
     wait_until(lambda: stopped(running.pid), "the stop")
     source.ask(signal.SIGUSR2, "grown")
@@ -246,30 +246,30 @@ def test_suspend_with_first_memory(place):
     source.verify()
 
 
-def test_gpu_without_room_for_a_context(place):
+def test_gpu_without_room_for_a_context(setup):
     # The program can see it, and has no memory there that would have to be copied.
     gpus = [f"gpu {GPU_A} 143771 0 Fake H200", f"gpu {GPU_B} 0 1 Fake H200"]
-    place.machine(*gpus)
-    source = never_pauses(place)
-    place.machine(*gpus, *(f"use {gpu} {pid} 1" for pid in source.pids for gpu in (GPU_A, GPU_B)))
+    setup.machine(*gpus)
+    source = never_pauses(setup)
+    setup.machine(*gpus, *(f"use {gpu} {pid} 1" for pid in source.pids for gpu in (GPU_A, GPU_B)))
     source.save("--leave-running")
     source.verify_sums()
 
 
-def test_gpu_that_does_not_admit_the_worker(place):
+def test_gpu_that_does_not_admit_the_worker(setup):
     # The program learns nothing of it if it is to go on.
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
-    place.machine(gpu)
-    source = never_pauses(place)
+    setup.machine(gpu)
+    source = never_pauses(setup)
     for result, code in ((2, "gpu-memory-worker"), (46, "cuda-gpu-busy")):
-        place.machine(gpu, f"use {GPU_A} {source.pid} 100", f"fail context {result}")
+        setup.machine(gpu, f"use {GPU_A} {source.pid} 100", f"fail context {result}")
         done = source.call("checkpoint", source.name, "--leave-running", fault="capture-locked")
         check(done.code == code, str(done))
         done = source.call("checkpoint", source.name)
         check(done.code == code, str(done))
         done = source.call("suspend", source.name)
         check(done.code == code, str(done))
-        place.machine(gpu)
+        setup.machine(gpu)
         source.settled()
         source.verify_sums()
 
@@ -290,33 +290,33 @@ def path_of(source, snapshot):
     return source.must("inspect", snapshot["id"])["cuda"]["processes"][0]["memory_path"]
 
 
-def test_driver_whose_functions_have_two_addresses(place):
+def test_driver_whose_functions_have_two_addresses(setup):
     # Only some of them could be replaced, so none is, and the driver moves the memory.
     for variable, path in (("OTHER=1", "direct"), ("FAKE_CUDA_STUBS=1", "staged")):
-        source = odd(place, "quiet", options=("--env", variable))
+        source = odd(setup, "quiet", options=("--env", variable))
         taken = source.save("--leave-running")
         check(path_of(source, taken) == path, f"{variable}: {path_of(source, taken)}")
         source.verify()
 
 
-def test_driver_that_exports_no_memory(place):
+def test_driver_that_exports_no_memory(setup):
     # As in virtual machines with a part of a GPU. The program works as without the library.
-    place.machine("fail shareable 801")
-    source = never_pauses(place)
+    setup.machine("fail shareable 801")
+    source = never_pauses(setup)
     check(path_of(source, source.save()) == "staged", "the driver moves the memory")
     source.restore()
     source.verify_sums()
 
 
-def test_driver_alone_after_a_capture(place):
+def test_driver_alone_after_a_capture(setup):
     # It would save the program, and could not restore it.
-    source = odd(place, "quiet")
+    source = odd(setup, "quiet")
     for _ in range(2):
-        done = place.cuda_checkpoint("--toggle", "--pid", source.pid)
+        done = setup.cuda_checkpoint("--toggle", "--pid", source.pid)
         check(done.returncode == 0, str(done))
     source.verify()
     source.save("--leave-running")
-    done = place.cuda_checkpoint("--toggle", "--pid", source.pid)
+    done = setup.cuda_checkpoint("--toggle", "--pid", source.pid)
     check(done.returncode == 1 and "snapshotctl suspend" in done.stderr, str(done))
     source.verify()
     source.must("suspend", source.name)
@@ -351,43 +351,43 @@ OTHER_RULES = {
 }
 
 
-def test_the_driver_answers_as_ever(place):
+def test_the_driver_answers_as_ever(setup):
     # Also to wrong arguments, and however the program finds its functions.
     for bind_now in ({}, {"LD_BIND_NOW": "1"}):
         for library, expected in ((False, set()), (True, OTHER_RULES)):
             _, output, _ = run_with(library, [program("CUDA_DRIVER_RULES")],
                                     LD_LIBRARY_PATH=program("FAKE_CUDA"),
-                                    FAKE_CUDA_CONFIG=str(place.config), **bind_now)
+                                    FAKE_CUDA_CONFIG=str(setup.config), **bind_now)
             different = set(re.findall(r"^not ok \d+ - (.*)$", output, re.MULTILINE))
             check("\n1.." in output and different == expected, f"library {library}: {output}")
 
 
-def test_processes_open_memory_of_each_other(place):
+def test_processes_open_memory_of_each_other(setup):
     # At the same time: neither may wait for the other with a lock held.
-    done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "swaps"], FAKE_CUDA_CONFIG=str(place.config),
+    done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "swaps"], FAKE_CUDA_CONFIG=str(setup.config),
                     LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "", ""), str(done))
 
 
-def test_handles_from_before(place):
+def test_handles_from_before(setup):
     # A handle of CUDA IPC is as good after a restore.
-    saved_twice(odd(place, "opens"))
+    saved_twice(odd(setup, "opens"))
 
 
-def test_library_that_nobody_else_sees(place):
+def test_library_that_nobody_else_sees(setup):
     # Python loads libraries so. They get the same functions as everybody.
     path = pathlib.Path(program("CUDA_ODD_WORKLOAD")).with_name("cuda-loaded.so")
     find = ("import ctypes, sys; loaded = ctypes.CDLL(sys.argv[1]); loaded.loaded_find.restype = ctypes.c_void_p;"
             "print(loaded.loaded_find(b'cuMemAlloc_v2') =="
             "ctypes.cast(ctypes.CDLL('libcuda.so.1').cuMemAlloc_v2, ctypes.c_void_p).value)")
-    done = run_with(True, [sys.executable, "-c", find, path], FAKE_CUDA_CONFIG=str(place.config),
+    done = run_with(True, [sys.executable, "-c", find, path], FAKE_CUDA_CONFIG=str(setup.config),
                     LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "True\n", ""), str(done))
 
 
-def test_libraries_are_loaded_while_functions_are_looked_up(place):
+def test_libraries_are_loaded_while_functions_are_looked_up(setup):
     # The linker still writes to the pages where the library replaces functions.
-    done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "loads"], FAKE_CUDA_CONFIG=str(place.config),
+    done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "loads"], FAKE_CUDA_CONFIG=str(setup.config),
                     LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "", ""), str(done))
 
@@ -395,10 +395,10 @@ def test_libraries_are_loaded_while_functions_are_looked_up(place):
 # Programs with odd habits
 
 
-def test_program_that_forks(place):
+def test_program_that_forks(setup):
     # A thread that is stopped within fork() holds locks that the driver needs. That passes, and nothing
     # may hang.
-    source = odd(place, "forks")
+    source = odd(setup, "forks")
     saved = 0
     for _ in range(10):
         start = time.monotonic()
@@ -417,13 +417,13 @@ def devices_of(pid):
     return re.findall("/dev/nvidia-[a-z]+", " ".join(files) + pathlib.Path(f"/proc/{pid}/maps").read_text())
 
 
-def test_forked_worker(place):
+def test_forked_worker(setup):
     # The workers of a PyTorch DataLoader have the parent's devices. CRIU can't save these.
     # Any device that can be mapped will do: a loop device without a file.
     mapped = pathlib.Path(f"/dev/nvidia-mapped-{os.getpid()}")
     os.mknod(mapped, 0o600 | stat.S_IFBLK, os.makedev(7, 0))
     try:
-        source = odd(place, "worker", "--mapped", mapped)
+        source = odd(setup, "worker", "--mapped", mapped)
         done = source.call("checkpoint", source.name, "--leave-running")
         check(done.status == 0 and "nvidia-inherited" in done.errors, str(done))
         source.verify()
@@ -438,24 +438,24 @@ def test_forked_worker(place):
     saved_twice(source)
 
 
-def test_program_that_spawns(place):
-    saved_twice(odd(place, "spawns"))
+def test_program_that_spawns(setup):
+    saved_twice(odd(setup, "spawns"))
 
 
-def test_program_whose_threads_end(place):
-    saved_twice(odd(place, "threads"))
+def test_program_whose_threads_end(setup):
+    saved_twice(odd(setup, "threads"))
 
 
-def test_program_that_jumps_out_of_the_driver(place):
-    saved_twice(odd(place, "jumps"))
+def test_program_that_jumps_out_of_the_driver(setup):
+    saved_twice(odd(setup, "jumps"))
 
 
-def test_program_that_closes_descriptors_first(place):
-    saved_twice(odd(place, "closes"))
+def test_program_that_closes_descriptors_first(setup):
+    saved_twice(odd(setup, "closes"))
 
 
-def test_program_that_loses_its_descriptors(place):
-    source = odd(place, "loses")
+def test_program_that_loses_its_descriptors(setup):
+    source = odd(setup, "loses")
     os.kill(source.pid, signal.SIGUSR2)
     source.verify()
     done = source.call("checkpoint", source.name)
@@ -463,8 +463,8 @@ def test_program_that_loses_its_descriptors(place):
     source.verify()
 
 
-def test_huge_pages_do_not_fill_gaps(place):
-    source = Program(place, sys.executable, pathlib.Path(__file__).with_name("sparse-workload.py"))
+def test_huge_pages_do_not_fill_gaps(setup):
+    source = Program(setup, sys.executable, pathlib.Path(__file__).with_name("sparse-workload.py"))
     before = int(status_field(source.pid, source.pid, "RssAnon").split()[0])
     source.save()
     source.restore()

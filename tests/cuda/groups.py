@@ -11,11 +11,11 @@ from harness import alive, check, equal, wait_until
 
 
 class Pair:
-    def __init__(self, place):
-        self.store = place.folder / "store"
-        first = Program(place, program("CUDA_SOCKET_RANK_WORKLOAD"))
+    def __init__(self, setup):
+        self.store = setup.folder / "store"
+        first = Program(setup, program("CUDA_SOCKET_RANK_WORKLOAD"))
         port = first.lines()[0].split()[1]
-        self.members = [first, Program(place, program("CUDA_SOCKET_RANK_WORKLOAD"), port)]
+        self.members = [first, Program(setup, program("CUDA_SOCKET_RANK_WORKLOAD"), port)]
         self.verify()
 
     def verify(self):
@@ -58,8 +58,8 @@ class Pair:
         return [one for one in self.members[0].must("ps")["workloads"] if one["state"] == "running"]
 
 
-def test_saved_and_restored_twice(place):
-    pair = Pair(place)
+def test_saved_and_restored_twice(setup):
+    pair = Pair(setup)
     for _ in range(2):
         pair.save()
         check(not any(alive(member.pid) for member in pair.members), "the sources have ended")
@@ -68,16 +68,16 @@ def test_saved_and_restored_twice(place):
 
 
 @pytest.mark.fake_only
-def test_sources_continue(place):
-    pair = Pair(place)
+def test_sources_continue(setup):
+    pair = Pair(setup)
     for options in ([], [], ["--rehearse"]):
         pair.save("--leave-running", *options)
         pair.verify()
 
 
 @pytest.mark.fake_only
-def test_a_member_fails(place):
-    pair = Pair(place)
+def test_a_member_fails(setup):
+    pair = Pair(setup)
     for fault in ("capture-check", "capture-locked", "capture-memory", "capture-frozen", "capture-seal",
                   "image-rename", "capture-published"):
         other, failed = pair.checkpoint(fault=fault)
@@ -87,8 +87,8 @@ def test_a_member_fails(place):
 
 
 @pytest.mark.fake_only
-def test_a_member_is_killed(place):
-    pair = Pair(place)
+def test_a_member_is_killed(setup):
+    pair = Pair(setup)
     for fault in ("capture-check", "capture-locked", "capture-frozen", "capture-seal", "image-rename"):
         equal(pair.snapshots(), [])
         other, _ = pair.checkpoint(fault=f"{fault}:kill")
@@ -97,8 +97,8 @@ def test_a_member_is_killed(place):
 
 
 @pytest.mark.fake_only
-def test_a_member_gives_up_in_the_last_step(place):
-    pair = Pair(place)
+def test_a_member_gives_up_in_the_last_step(setup):
+    pair = Pair(setup)
     first, late = pair.start_checkpoint(0), pair.start_checkpoint(1, fault="capture-published:stop")
     wait_until(lambda: status_field(late.pid, late.pid, "State")[0] == "T" and len(pair.snapshots()) == 2,
                "both snapshots")
@@ -110,8 +110,8 @@ def test_a_member_gives_up_in_the_last_step(place):
 
 
 @pytest.mark.fake_only
-def test_gc_keeps_a_complete_group(place):
-    pair = Pair(place)
+def test_gc_keeps_a_complete_group(setup):
+    pair = Pair(setup)
     for _ in range(3):
         pair.save("--leave-running")
     for command in (["delete", "pair-0@1"], ["delete", "pair-1@3"], ["gc", "--keep", 1]):
@@ -120,8 +120,8 @@ def test_gc_keeps_a_complete_group(place):
 
 
 @pytest.mark.fake_only
-def test_options_have_to_agree(place):
-    pair = Pair(place)
+def test_options_have_to_agree(setup):
+    pair = Pair(setup)
     for options in (["--leave-running"], ["--tcp", "close"]):
         results = pair.finish([pair.start_checkpoint(0), pair.start_checkpoint(1, *options)])
         equal([done.code for done in results], ["group-mismatch"] * 2)
@@ -129,8 +129,8 @@ def test_options_have_to_agree(place):
 
 
 @pytest.mark.fake_only
-def test_a_member_is_missing_or_hangs(place):
-    pair = Pair(place)
+def test_a_member_is_missing_or_hangs(setup):
+    pair = Pair(setup)
     equal(pair.finish([pair.start_checkpoint(0, "--timeout", 1)])[0].code, "group-timeout")
     hanging = pair.start_checkpoint(1, fault="capture-check:hang")
     wait_until((pair.store / ".groups/checkpoint.pair/1").exists, "the member to join")
@@ -142,8 +142,8 @@ def test_a_member_is_missing_or_hangs(place):
 
 
 @pytest.mark.fake_only
-def test_restores_fail_together(place):
-    pair = Pair(place)
+def test_restores_fail_together(setup):
+    pair = Pair(setup)
     pair.save("--leave-running")
     pair.save()
     for done in pair.restore(versions=("@1", "@2")):

@@ -29,13 +29,13 @@ class Done:
 class Program:
     """A workload with the library, started by snapshotctl."""
 
-    def __init__(self, place, *command, options=(), memory="direct"):
-        self.place = place
-        self.name = f"one{len(place.workloads)}"
+    def __init__(self, setup, *command, options=(), memory="direct"):
+        self.setup = setup
+        self.name = f"one{len(setup.workloads)}"
         self.count = self.saved_count = 0
         self.sums = None
         self.wrapper = []  # of snapshotctl
-        place.workloads.append(self)
+        setup.workloads.append(self)
         answer = self.must("run", "--detach", "--name", self.name, "--gpu-memory", memory, *options,
                            "--", *command)
         self.settle(answer)
@@ -50,11 +50,11 @@ class Program:
     # snapshotctl
 
     def start(self, *arguments, fault=None):
-        environment = dict(self.place.environment)
+        environment = dict(self.setup.environment)
         if fault:
             environment["STASIS_FAULT"] = fault
         return subprocess.Popen(
-            [*self.wrapper, program("SNAPSHOTCTL"), "--root", str(self.place.folder / "store"),
+            [*self.wrapper, program("SNAPSHOTCTL"), "--root", str(self.setup.folder / "store"),
              "--progress", "none", "--json", *map(str, arguments)], env=environment, stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
@@ -132,9 +132,9 @@ class Program:
     # Helpers at work
 
     def helpers(self):
-        """Whatever works for this place: id and name of each."""
+        """Whatever works for this setup: id and name of each."""
         found = {}
-        mark = str(self.place.config).encode()
+        mark = str(self.setup.config).encode()
         mine = set(self.pids)
         for entry in os.listdir("/proc"):
             if not entry.isdigit() or int(entry) in mine:
@@ -161,14 +161,14 @@ class Program:
                 pass
 
 
-def never_pauses(place, *more):
-    source = Program(place, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, *more)
+def never_pauses(setup, *more):
+    source = Program(setup, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, *more)
     source.verify_sums()
     return source
 
 
-def odd(place, habit, *more, options=()):
-    source = Program(place, program("CUDA_ODD_WORKLOAD"), *more, habit, options=options)
+def odd(setup, habit, *more, options=()):
+    source = Program(setup, program("CUDA_ODD_WORKLOAD"), *more, habit, options=options)
     source.verify()
     return source
 

@@ -24,9 +24,9 @@ GPUS = [f"gpu {uuid} 143771 {minor} Fake H200"
 NCCL = ("descriptor", "legacy", "file")
 
 
-def ranks(place, *ways, count=2, gpus=2, options=()):
-    place.machine(*GPUS[:gpus])
-    source = Program(place, program("CUDA_RANK_WORKLOAD"), "--ranks", count, *options, *ways)
+def ranks(setup, *ways, count=2, gpus=2, options=()):
+    setup.machine(*GPUS[:gpus])
+    source = Program(setup, program("CUDA_RANK_WORKLOAD"), "--ranks", count, *options, *ways)
     source.verify()
     return source
 
@@ -41,30 +41,30 @@ def saved_twice(source):
     source.verify()
 
 
-def test_two_ranks(place):
-    saved_twice(ranks(place, *NCCL))
+def test_two_ranks(setup):
+    saved_twice(ranks(setup, *NCCL))
 
 
-def test_two_ranks_on_one_gpu(place):
-    saved_twice(ranks(place, *NCCL, gpus=1, options=["--wait-on-host"]))
+def test_two_ranks_on_one_gpu(setup):
+    saved_twice(ranks(setup, *NCCL, gpus=1, options=["--wait-on-host"]))
 
 
-def test_four_ranks(place):
-    saved_twice(ranks(place, *NCCL, count=4, gpus=4, options=("--ahead", 5)))
+def test_four_ranks(setup):
+    saved_twice(ranks(setup, *NCCL, count=4, gpus=4, options=("--ahead", 5)))
 
 
-def test_eight_ranks(place):
-    saved_twice(ranks(place, *NCCL, count=8, gpus=8))
+def test_eight_ranks(setup):
+    saved_twice(ranks(setup, *NCCL, count=8, gpus=8))
 
 
-def test_ranks_that_see_one_gpu_each(place):
+def test_ranks_that_see_one_gpu_each(setup):
     # The others' memory is on GPUs that have no number there, or another one.
-    saved_twice(ranks(place, *NCCL, count=3, gpus=3, options=["--own-gpu"]))
+    saved_twice(ranks(setup, *NCCL, count=3, gpus=3, options=["--own-gpu"]))
 
 
-def test_descriptors_that_are_kept(place):
+def test_descriptors_that_are_kept(setup):
     # PyTorch keeps those of segments that it shares, and others take them whenever they like.
-    source = ranks(place, "kept", "legacy")
+    source = ranks(setup, "kept", "legacy")
     saved_twice(source)
     source.ask(signal.SIGUSR2, "rounds .*")
     source.must("suspend", source.name)
@@ -77,10 +77,10 @@ def test_descriptors_that_are_kept(place):
     saved_twice(source)
 
 
-def test_two_gpus_of_one_process(place):
+def test_two_gpus_of_one_process(setup):
     # Its threads don't reach the same point together, so some attempts to stop it fail.
-    place.machine(*GPUS[:2])
-    source = Program(place, program("CUDA_PAIR_WORKLOAD"))
+    setup.machine(*GPUS[:2])
+    source = Program(setup, program("CUDA_PAIR_WORKLOAD"))
     source.verify()
     for _ in range(8):
         source.save("--leave-running")
@@ -90,11 +90,11 @@ def test_two_gpus_of_one_process(place):
     source.verify()
 
 
-def test_onto_other_gpus(place):
+def test_onto_other_gpus(setup):
     # In another order, and only onto GPUs that access each other's memory.
-    source = ranks(place, *NCCL)
+    source = ranks(setup, *NCCL)
     source.save()
-    place.machine(*GPUS[:4], f"apart {GPU_A} {GPU_C}")
+    setup.machine(*GPUS[:4], f"apart {GPU_A} {GPU_C}")
     done = source.call("restore", source.name, "--detach", "--device-map",
                        f"{GPU_A}={GPU_C},{GPU_B}={GPU_A}")
     check(done.status == 3 and done.code == "cuda-gpu-peers", str(done))
@@ -104,12 +104,12 @@ def test_onto_other_gpus(place):
     source.verify()
 
 
-def test_memory_that_cant_return(place):
+def test_memory_that_cant_return(setup):
     # It is found before anything is touched, and the message has the cure.
     for way, code, cure in (("multicast", "gpu-memory-multicast", "NCCL_NVLS_ENABLE=0"),
                             ("host", "gpu-memory-host-shared", "NCCL_CUMEM_HOST_ENABLE=0"),
                             ("small", "gpu-memory-ipc-small", "NCCL_CUMEM_ENABLE=0")):
-        source = ranks(place, way)
+        source = ranks(setup, way)
         for command in (("checkpoint", source.name), ("suspend", source.name)):
             done = source.call(*command)
             check(done.status == 3 and done.code == code and cure in done.errors, f"{way}: {done}")
@@ -117,31 +117,31 @@ def test_memory_that_cant_return(place):
         source.close()
 
 
-def test_preflight_knows_what_returns(place):
-    source = ranks(place, *NCCL)
+def test_preflight_knows_what_returns(setup):
+    source = ranks(setup, *NCCL)
     found = source.must("preflight", source.name)["findings"]
     shared = [each for each in found if each["code"] == "gpu-memory-ranks"]
     check([each["count"] for each in shared] == [2] and "4 pieces" in shared[0]["message"], str(found))
 
 
-def test_nccl_without_the_library(place):
+def test_nccl_without_the_library(setup):
     # The driver can't restore what ranks share, and that can't be seen from outside.
-    library = place.folder / "libnccl.so.2"
+    library = setup.folder / "libnccl.so.2"
     shutil.copy(pathlib.Path(program("FAKE_CUDA")) / "libnvidia-ml.so.1", library)
-    place.machine(*GPUS)
-    source = Program(place, "env", f"LD_PRELOAD={library}", program("CUDA_RANK_WORKLOAD"), "file",
+    setup.machine(*GPUS)
+    source = Program(setup, "env", f"LD_PRELOAD={library}", program("CUDA_RANK_WORKLOAD"), "file",
                      memory="driver")
     found = source.must("preflight", source.name)["findings"]
     check("nccl-without-library" in [each["code"] for each in found], str(found))
 
 
-def test_the_driver_fails_for_one_rank(place):
+def test_the_driver_fails_for_one_rank(setup):
     # Then all go on, whichever step it is.
-    source = ranks(place, *NCCL, count=3, gpus=3)
+    source = ranks(setup, *NCCL, count=3, gpus=3)
     for call in ("lock", "checkpoint", "tid"):
-        place.machine(*GPUS[:3], f"fail-pid {source.pids[-1]} {call} 999")
+        setup.machine(*GPUS[:3], f"fail-pid {source.pids[-1]} {call} 999")
         done = source.call("checkpoint", source.name, "--timeout", 30)
-        place.machine(*GPUS[:3])
+        setup.machine(*GPUS[:3])
         check(done.status != 0 and done.code.startswith(("cuda-", "gpu-memory-")), f"{call}: {done}")
         source.settled()
         source.verify()
@@ -149,9 +149,9 @@ def test_the_driver_fails_for_one_rank(place):
     source.verify()
 
 
-def test_a_capture_that_fails(place):
+def test_a_capture_that_fails(setup):
     # By an error or by SIGKILL: all ranks go on, or all are in the snapshot.
-    source = ranks(place, *NCCL)
+    source = ranks(setup, *NCCL)
     for point in ("capture-locked", "capture-device-memory", "capture-frozen", "capture-published"):
         for how in ("", ":kill"):
             done = source.call("checkpoint", source.name, fault=point + how)
@@ -163,21 +163,21 @@ def test_a_capture_that_fails(place):
             source.verify()
 
 
-def test_a_restore_gives_up_on_a_driver_that_hangs(place):
-    source = ranks(place, *NCCL)
+def test_a_restore_gives_up_on_a_driver_that_hangs(setup):
+    source = ranks(setup, *NCCL)
     source.save()
-    place.machine(*GPUS[:2], "hang restore")
+    setup.machine(*GPUS[:2], "hang restore")
     done = source.call("restore", source.name, "--detach", "--timeout", 2)
     check(done.code == "criu-timeout", str(done))
     source.settled()
-    place.machine(*GPUS[:2])
+    setup.machine(*GPUS[:2])
     source.restore()
     source.verify()
 
 
-def test_a_rank_that_ends(place):
+def test_a_rank_that_ends(setup):
     # The others wait for it on their GPUs for ever: no capture, and nothing hangs.
-    source = ranks(place, "descriptor", count=3)
+    source = ranks(setup, "descriptor", count=3)
     os.kill(source.pids[-1], signal.SIGKILL)
     done = source.call("checkpoint", source.name, "--timeout", 2)
     check(done.status != 0 and done.code, str(done))

@@ -46,7 +46,7 @@ def status_field(pid, tid, name):
     return re.search(rf"^{name}:\s*(.*)$", text, re.M).group(1)
 
 
-class Place:
+class Setup:
     """A temporary folder, the machine as the stand-in sees it, and everything started in a test."""
 
     def __init__(self, criu, real):
@@ -123,15 +123,15 @@ class Place:
 
 
 class Workload:
-    def __init__(self, place, command, wrapped, descriptors):
-        self.place = place
+    def __init__(self, setup, command, wrapped, descriptors):
+        self.setup = setup
         self.count = 0
         self.lines = 0
-        self.output = place.folder / f"output.{len(place.workloads)}"
+        self.output = setup.folder / f"output.{len(setup.workloads)}"
         with self.output.open("ab") as output:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                env=place.environment, pass_fds=descriptors, start_new_session=True)
+                env=setup.environment, pass_fds=descriptors, start_new_session=True)
         # A dumped process ends; its zombie would keep the id that a restore needs.
         threading.Thread(target=self.process.wait, daemon=True).start()
         self.pid = self.process.pid
@@ -181,12 +181,12 @@ class Workload:
 class Owner:
     """tests/cuda/owner.c: a program that owns a CUDA worker."""
 
-    def __init__(self, place):
-        self.place = place
+    def __init__(self, setup):
+        self.setup = setup
         # Its worker, CRIU and the scripts of that are in one process group.
         self.process = subprocess.Popen([program("CUDA_OWNER")], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True, bufsize=1,
-                                        env=place.environment, start_new_session=True)
+                                        env=setup.environment, start_new_session=True)
 
     def send(self, *words):
         self.process.stdin.write(" ".join(map(str, words)) + "\n")
@@ -220,7 +220,7 @@ class Owner:
         return int(self.ok("worker-pid").split()[0])
 
     def criu(self, verb, *arguments):
-        return int(self.ok("criu", *self.place.criu_command(
+        return int(self.ok("criu", *self.setup.criu_command(
             verb, "-L", program("CRIU_PLUGINS"), *arguments)))
 
     def kill(self, group=False):
@@ -250,11 +250,11 @@ class Owner:
 class PostDump:
     """An action script that asks this program what to answer at the end of a dump."""
 
-    def __init__(self, place):
-        self.ask, self.answer_to = place.folder / "ask", place.folder / "answer"
+    def __init__(self, setup):
+        self.ask, self.answer_to = setup.folder / "ask", setup.folder / "answer"
         os.mkfifo(self.ask)
         os.mkfifo(self.answer_to)
-        self.script = place.folder / "post-dump.sh"
+        self.script = setup.folder / "post-dump.sh"
         self.script.write_text("#!/bin/sh\n"
                                "[ \"$CRTOOLS_SCRIPT_ACTION\" = post-dump ] || exit 0\n"
                                f"echo asked > {self.ask}\n"
@@ -280,48 +280,48 @@ class PostDump:
         self.answer_to.write_text(f"{status}\n")
 
 
-def save_to_the_end(place, owner, workload):
+def save_to_the_end(setup, owner, workload):
     """A capture of the processes that `owner` has found, which end with it."""
-    post_dump = PostDump(place)
+    post_dump = PostDump(setup)
     owner.ok("lock", 10000)
     owner.ok("capture-plugin")
     owner.criu("dump", "-t", workload.pid, "--action-script", post_dump.script)
     post_dump.wait()
     owner.ok("commit")
     post_dump.answer(0)
-    check(owner.ok("wait") == "exit 0", place.log("dump")[-2000:])
+    check(owner.ok("wait") == "exit 0", setup.log("dump")[-2000:])
     owner.ok("result")
 
 
-def captured(place, *arguments):
-    workload = place.workload(*arguments)
+def captured(setup, *arguments):
+    workload = setup.workload(*arguments)
     workload.verify()
-    pids = [pid for pid, _ in place.owner().find(workload.pid)]
-    owner = place.owner()
+    pids = [pid for pid, _ in setup.owner().find(workload.pid)]
+    owner = setup.owner()
     owner.find(workload.pid)
-    save_to_the_end(place, owner, workload)
+    save_to_the_end(setup, owner, workload)
     owner.ok("free")
     workload.ended()
     return workload, pids
 
 
-def restore(place, pids, device_map="-", *arguments):
-    owner = place.owner()
+def restore(setup, pids, device_map="-", *arguments):
+    owner = setup.owner()
     owner.ok("restore-plugin", device_map, *pids)
     owner.criu("restore", "--restore-detached", *arguments)
     return owner
 
 
 class Snapshotctl:
-    def __init__(self, place):
-        self.place = place
+    def __init__(self, setup):
+        self.setup = setup
 
     def command(self, *arguments, progress="none"):
-        return [program("SNAPSHOTCTL"), "--root", str(self.place.folder / "store"), "--progress",
+        return [program("SNAPSHOTCTL"), "--root", str(self.setup.folder / "store"), "--progress",
                 progress, "--json", *map(str, arguments)]
 
     def run(self, *arguments, **options):
-        return subprocess.run(self.command(*arguments, **options), env=self.place.environment,
+        return subprocess.run(self.command(*arguments, **options), env=self.setup.environment,
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT)
 
     def must(self, *arguments):

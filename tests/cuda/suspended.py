@@ -38,21 +38,21 @@ def points(prefix):
 class Subject:
     """A workload of `snapshotctl run`, and what it says."""
 
-    def __init__(self, place, *command, name="one", memory="direct", ready="ready"):
-        self.tool = Snapshotctl(place)
-        self.place, self.name, self.lines, self.count = place, name, 0, 0
-        self.files = place.folder / f"bytes of {name}"
+    def __init__(self, setup, *command, name="one", memory="direct", ready="ready"):
+        self.tool = Snapshotctl(setup)
+        self.setup, self.name, self.lines, self.count = setup, name, 0, 0
+        self.files = setup.folder / f"bytes of {name}"
         self.files.mkdir()
         self.pid = self.tool.must("run", "--detach", "--gpu-memory", memory, "--name", name, "--",
                                   *(command or (program("CUDA_DIRECT_WORKLOAD"), *DIRECT)))["pid"]
         self.expect(ready)
         self.sums = None if command else self.ask_sums()
 
-    def said(self):
+    def log_lines(self):
         return self.tool.run("logs", self.name).stdout.splitlines()
 
     def expect(self, beginning):
-        line = wait_until(lambda: (self.said() + [None] * (self.lines + 1))[self.lines],
+        line = wait_until(lambda: (self.log_lines() + [None] * (self.lines + 1))[self.lines],
                           f"\"{beginning}\" of the workload")
         self.lines += 1
         check(line.startswith(beginning), f"it says \"{line}\", not \"{beginning}\"")
@@ -82,16 +82,16 @@ class Subject:
         return self.tool.must("resume", self.name, *arguments)
 
     def faulted(self, fault, *arguments):
-        environment = {**self.place.environment, "STASIS_FAULT": fault}
+        environment = {**self.setup.environment, "STASIS_FAULT": fault}
         return subprocess.run(
-            [program("SNAPSHOTCTL"), "--root", str(self.place.folder / "store"), "--progress",
+            [program("SNAPSHOTCTL"), "--root", str(self.setup.folder / "store"), "--progress",
              "none", *map(str, arguments)], env=environment, stdin=subprocess.DEVNULL,
             capture_output=True, text=True, timeout=WAIT)
 
     def started(self, *arguments, **environment):
         return subprocess.Popen(
-            [program("SNAPSHOTCTL"), "--root", str(self.place.folder / "store"),
-             *map(str, arguments)], env={**self.place.environment, **environment},
+            [program("SNAPSHOTCTL"), "--root", str(self.setup.folder / "store"),
+             *map(str, arguments)], env={**self.setup.environment, **environment},
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def expect_refused(self, code, *arguments, status=1):
@@ -103,10 +103,10 @@ class Subject:
 
 
 @pytest.fixture(name="subject")
-def running_subject(request, place):
+def running_subject(request, setup):
     """The marker `subject` of a test has the arguments for Subject."""
     marker = request.node.get_closest_marker("subject", pytest.mark.subject.mark)
-    subject = Subject(place, *marker.args, **marker.kwargs)
+    subject = Subject(setup, *marker.args, **marker.kwargs)
     yield subject
     subject.close()
 
@@ -116,10 +116,10 @@ def test_takes_turns(subject):
         result = subject.suspend()
         check(result["bytes"] >= 35 << 20, str(result))
         check(subject.state() == "suspended", "ps tells")
-        check(subject.place.state(subject.pid) == "checkpointed", "its CUDA state is saved")
+        check(subject.setup.state(subject.pid) == "checkpointed", "its CUDA state is saved")
         check(any(subject.files.iterdir()), "its memory is where it was asked for")
         subject.ask()
-        check(len(subject.said()) == subject.lines, "calls wait")
+        check(len(subject.log_lines()) == subject.lines, "calls wait")
         subject.resume()
         subject.expect(f"ok {subject.count}")
         subject.verify()
@@ -209,7 +209,7 @@ def test_killed_with_its_helpers(subject):
         check(not any(subject.files.iterdir()), f"{point}: nothing is left")
 
 
-def test_what_does_not_go_while_suspended(place, subject):
+def test_what_does_not_go_while_suspended(setup, subject):
     subject.expect_refused("not-suspended", "resume", subject.name)
     subject.suspend()
     for verb in ("suspend", "checkpoint", "preflight"):
@@ -225,55 +225,55 @@ def test_what_does_not_go_while_suspended(place, subject):
     subject.suspend()
     subject.tool.must("stop", subject.name, "--timeout", "0")
     check(not any(subject.files.iterdir()), "its memory went with it")
-    check(not list((place.folder / "store" / ".suspended").iterdir()), "nothing is left")
+    check(not list((setup.folder / "store" / ".suspended").iterdir()), "nothing is left")
 
 
-def test_ended_while_suspended(place, subject):
+def test_ended_while_suspended(setup, subject):
     subject.suspend()
     os.kill(subject.pid, signal.SIGKILL)
     wait_until(lambda: subject.state() == "ended", "its end")
     subject.expect_refused("workload-ended", "resume", subject.name)
-    other = Subject(place, name="two")
+    other = Subject(setup, name="two")
     try:
         check(not any(subject.files.iterdir()), "the next command removes what it had")
     finally:
         other.close()
 
 
-def test_needs_room(place, subject):
+def test_needs_room(setup, subject):
     gpus = (f"gpu {GPU_A} 1000 0 Fake H200",)
-    place.machine(*gpus, f"use {GPU_A} {subject.pid} 900000000")
+    setup.machine(*gpus, f"use {GPU_A} {subject.pid} 900000000")
     subject.expect_refused("suspend-space", "suspend", subject.name, "--to", subject.files, status=3)
     subject.verify()
 
 
-def test_stays_suspended_without_room_on_the_gpu(place, subject):
-    place.machine(GPU, f"{USE} {subject.pid} 600")
+def test_stays_suspended_without_room_on_the_gpu(setup, subject):
+    setup.machine(GPU, f"{USE} {subject.pid} 600")
     subject.suspend()
-    place.machine(GPU, f"{USE} {os.getpid()} 401")
+    setup.machine(GPU, f"{USE} {os.getpid()} 401")
     subject.expect_refused("cuda-gpu-full", "resume", subject.name, status=3)
     # What nobody could know before.
     for line in ("fail create 2", f"fail-pid {subject.pid} restore 2", "crash restore"):
-        place.machine(GPU, line)
+        setup.machine(GPU, line)
         done = subject.tool.run("resume", subject.name)
         check(done.returncode == 1 and "cuda-" in done.stdout, f"{line}: {done}")
         check(subject.state() == "suspended", f"{line}: it stays suspended")
-    place.machine(GPU)
+    setup.machine(GPU)
     subject.resume()
     subject.verify()
 
 
 @pytest.mark.subject(memory="driver")
-def test_suspend_fails_when_others_have_taken_the_gpu(place, subject):
+def test_suspend_fails_when_others_have_taken_the_gpu(setup, subject):
     # The workload can't continue yet. What the message advises brings it back.
-    place.machine(GPU, f"{USE} {subject.pid} 600", f"{USE} {os.getpid()} 500")
+    setup.machine(GPU, f"{USE} {subject.pid} 600", f"{USE} {os.getpid()} 500")
     done = subject.faulted("suspend-saved", "suspend", subject.name)
     for words in ("code: cuda-gpu-taken", "suspend-saved", f"process {os.getpid()} (", "--toggle"):
         check(done.returncode != 0 and words in done.stderr, f"{words}: {done}")
     done = subject.tool.run("suspend", subject.name)
     check("checkpoint-running" in done.stdout and "already saved" in done.stdout, str(done))
-    place.machine(GPU)
-    done = place.cuda_checkpoint("--toggle", "--pid", subject.pid)
+    setup.machine(GPU)
+    done = setup.cuda_checkpoint("--toggle", "--pid", subject.pid)
     check(done.returncode == 0, str(done))
     subject.verify()
     subject.suspend()
@@ -281,14 +281,14 @@ def test_suspend_fails_when_others_have_taken_the_gpu(place, subject):
     subject.verify()
 
 
-def test_suspend_fails_in_the_driver(place, subject):
+def test_suspend_fails_in_the_driver(setup, subject):
     # Memory that has been away is not exported any more, so that comes first.
     for line in ("fail export 999", "fail lock 999", "fail checkpoint 999", "crash checkpoint",
                  "busy"):
-        place.machine(line)
+        setup.machine(line)
         done = subject.tool.run("suspend", subject.name, "--to", subject.files, "--timeout", "1")
         check(done.returncode != 0, f"{line}: {done}")
-        place.machine()
+        setup.machine()
         subject.verify()
         check(subject.state() == "running" and not any(subject.files.iterdir()), line)
 
@@ -297,7 +297,7 @@ def test_suspend_fails_in_the_driver(place, subject):
 def test_memory_through_the_driver(subject):
     # Without the library it lies in the process itself.
     subject.suspend()
-    check(subject.place.state(subject.pid) == "checkpointed", "its CUDA state is saved")
+    check(subject.setup.state(subject.pid) == "checkpointed", "its CUDA state is saved")
     subject.resume()
     subject.verify()
 
@@ -332,23 +332,23 @@ def test_interrupted(subject):
         subject.verify()
 
 
-def test_trees_of_others(place):
-    workload = place.workload("--processes", 2)
-    tool = Snapshotctl(place)
+def test_trees_of_others(setup):
+    workload = setup.workload("--processes", 2)
+    tool = Snapshotctl(setup)
     with subprocess.Popen(["sleep", "60"]) as sleeper:
         done = tool.run("suspend", "--pid", sleeper.pid)
         sleeper.kill()
     check("cuda-no-state" in done.stdout, str(done))
     tool.must("suspend", "--pid", workload.pid)
-    check(all(place.state(pid) == "checkpointed" for pid in workload.pids), "all processes")
+    check(all(setup.state(pid) == "checkpointed" for pid in workload.pids), "all processes")
     tool.must("resume", "--pid", workload.pid)
     workload.verify()
 
 
-def test_a_part_of_a_workload(place):
+def test_a_part_of_a_workload(setup):
     # Its memory is not in its process, so that nothing can save the whole.
-    subject = Subject(place, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"), *DIRECT)
-    other_root = Snapshotctl(types.SimpleNamespace(folder=place.folder / "other", environment=place.environment))
+    subject = Subject(setup, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"), *DIRECT)
+    other_root = Snapshotctl(types.SimpleNamespace(folder=setup.folder / "other", environment=setup.environment))
     try:
         subject.expect("ready")
         running, suspended = tree(subject.pid)[1:]
@@ -357,24 +357,24 @@ def test_a_part_of_a_workload(place):
             for verb in ("suspend", "checkpoint"):
                 done = subject.tool.run(verb, subject.name)
                 check(done.returncode != 0 and code in done.stdout, f"{verb}, {code}: {done}")
-                states = place.state(running), place.state(suspended)
+                states = setup.state(running), setup.state(suspended)
                 check(states == ("running", "checkpointed"), f"after {verb}: {states}")
             if tool is subject.tool:
                 check(subject.state() == "suspended", "ps tells")
                 subject.resume()
             else:
                 tool.must("resume", "--pid", suspended)
-            check(place.state(suspended) == "running", "it is back")
+            check(setup.state(suspended) == "running", "it is back")
     finally:
         subject.close()
 
 
-def test_two_programs_begin_at_once(place):
+def test_two_programs_begin_at_once(setup):
     # The slower one lets its own processes run again, and none that the other has saved.
-    subject = Subject(place, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"),
+    subject = Subject(setup, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"),
                       "--memory", "5M")
-    other_root = Snapshotctl(types.SimpleNamespace(folder=place.folder / "other", environment=place.environment))
-    slow = place.folder / "slow"
+    other_root = Snapshotctl(types.SimpleNamespace(folder=setup.folder / "other", environment=setup.environment))
+    slow = setup.folder / "slow"
     slow.write_text("hang lock\n")
     try:
         subject.expect("ready")
@@ -387,17 +387,17 @@ def test_two_programs_begin_at_once(place):
             finally:
                 slow.write_text("")
             check(command.wait() != 0 and faster.returncode == 0, f"one succeeds: {faster}")
-        states = place.state(first), place.state(second)
+        states = setup.state(first), setup.state(second)
         check(states == ("running", "checkpointed"), str(states))
         done = other_root.run("resume", "--pid", second)
-        check(done.returncode == 0 and place.state(second) == "running", f"it is back: {done}")
+        check(done.returncode == 0 and setup.state(second) == "running", f"it is back: {done}")
     finally:
         subject.close()
 
 
-def test_members_outlive_the_first_process(place):
-    workload = place.workload(wrapper=("sh", "-c", '"$@" & wait', "sh"))
-    tool = Snapshotctl(place)
+def test_members_outlive_the_first_process(setup):
+    workload = setup.workload(wrapper=("sh", "-c", '"$@" & wait', "sh"))
+    tool = Snapshotctl(setup)
     tool.must("suspend", "--pid", workload.process.pid)
     os.kill(workload.process.pid, signal.SIGKILL)
     wait_until(lambda: not alive(workload.process.pid), "the end of the shell")
@@ -406,11 +406,11 @@ def test_members_outlive_the_first_process(place):
     workload.verify()
 
 
-def test_another_gpu(place, subject):
+def test_another_gpu(setup, subject):
     first = "GPU-fa6e0000-0000-4000-8000-000000000001"
     gpus = (f"gpu {first} 143771 0 Fake H200", f"gpu {GPU_B} 143771 1 Fake H200")
-    place.machine(*gpus)
+    setup.machine(*gpus)
     subject.suspend()
-    place.machine(*gpus, f"use {first} {os.getpid()} 143771")
+    setup.machine(*gpus, f"use {first} {os.getpid()} 143771")
     subject.resume("--device-map", f"{first}={GPU_B},{GPU_B}={first}")
     subject.verify()

@@ -266,7 +266,7 @@ def test_paths_of_the_host(tool):
         equal(places[name]["mountPropagation"], "HostToContainer", name)
 
 
-def test_what_the_agent_is_told(tool):
+def test_environment_of_the_agent(tool):
     """Node, namespaces and runtime are in the environment"""
     wanted = {"NODE_NAME": "spec.nodeName", "POD_NAME": "metadata.name",
               "POD_NAMESPACE": "metadata.namespace", "RESTRICTED_NAMESPACE": "metadata.namespace",

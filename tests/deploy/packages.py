@@ -39,7 +39,7 @@ exec sleep infinity
 """
 
 
-class Place:
+class Setup:
     """The packages, and a folder for clean systems."""
 
     def __init__(self, directory):
@@ -77,18 +77,18 @@ class Place:
 class System:
     """An installed system. It shares process ids and the network with the machine."""
 
-    def __init__(self, pid, place):
+    def __init__(self, pid, setup):
         self.enter = ["nsenter", f"--target={pid}", "--mount", "--root", "--wd", "env", "-i",
                       "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive",
                       "LC_ALL=C.UTF-8"]
-        self.place = place
+        self.setup = setup
 
     def run(self, *command):
         return run(*self.enter, *command, timeout=900).stdout
 
     def install(self, *names):
         """By apt, which brings the libraries that the packages name."""
-        files = [str(next(self.place.packages.glob(f"{name}_*.deb"))) for name in names]
+        files = [str(next(self.setup.packages.glob(f"{name}_*.deb"))) for name in names]
         self.run("apt-get", "-qq", "update")
         self.run("apt-get", "-qq", "install", "--yes", "--no-install-recommends", *files)
 
@@ -96,7 +96,7 @@ class System:
         """The copy of CRIU that developers share, where `snapshotctl setup` would put one."""
         cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
         shared = (cache / "stasis/criu").resolve()
-        copy = self.place.directory / "criu"
+        copy = self.setup.directory / "criu"
         if not copy.exists():
             run(SOURCE / "tools/fetch-criu", shared, timeout=300)
             shutil.copytree(shared, copy, symlinks=True)
@@ -104,20 +104,20 @@ class System:
 
     def wrapper(self):
         """`snapshotctl` of this system, as a program for the machine's."""
-        path = self.place.directory / "snapshotctl"
+        path = self.setup.directory / "snapshotctl"
         words = " ".join(f"'{word}'" for word in self.enter)
         path.write_text(f'#!/bin/sh\nexec {words} snapshotctl "$@"\n')
         path.chmod(0o755)
         return path
 
 
-@pytest.fixture(scope="module")
-def place():
+@pytest.fixture(name="setup", scope="module")
+def temporary_setup():
     missing = [name for name in PROGRAMS if not shutil.which(name)]
     if missing:
         raise Skip(f"missing programs: {' '.join(missing)}")
     with tempfile.TemporaryDirectory(prefix="packages.", dir="/var/tmp") as directory:
-        made = Place(directory)
+        made = Setup(directory)
         # Not optimized, as the test is about contents and dependencies. The build directory keeps
         # the objects for the next time.
         work = pathlib.Path(program("."), "packages")
@@ -145,16 +145,16 @@ def use_service(system):
 
 
 @pytest.mark.parametrize("suite", SUITES)
-def test_clean_system(place, suite):
+def test_clean_system(setup, suite):
     """The packages install, save and restore a server, and leave no file when they are purged"""
-    with place.system(suite) as system:
+    with setup.system(suite) as system:
         system.install("stasis", "stasis-gpumem", "stasis-agent")
         system.run("env", "NODE_NAME=here", "snapshot-agent", "--check-config", "--config",
                    "/etc/stasis/agent.yaml")
         system.add_criu()
         # The demo fails unless the restored server has its whole state.
         run(SOURCE / "tools/demo", "--cpu", "--memory", "32", "--snapshotctl", system.wrapper(),
-            "--directory", place.directory, timeout=300)
+            "--directory", setup.directory, timeout=300)
         use_service(system)
         system.run("apt-get", "-qq", "purge", "--yes", "stasis", "stasis-gpumem", "stasis-agent")
         equal(system.run("find", "/usr", "/etc", "/var/lib", "-name", "*stasis*"), "",

@@ -27,7 +27,7 @@ LABELS = {"org.example.team": "inference", "maintainer": "somebody"}
 OURS = ("restore-entrypoint", "smart-entrypoint", "smart-entrypoint.sh")
 
 
-class Place:
+class Setup:
     """An installed tree, and buildah with a storage of its own."""
 
     def __init__(self, directory):
@@ -103,34 +103,34 @@ class Place:
             self.buildah("rmi", "--all", "--force")
 
 
-def busybox_placeholder(place):
+def busybox_placeholder(setup):
     """Shell words are in its CMD; it has labels, a user, a folder, and no entry point."""
-    base = place.base("base-busybox", images.busybox_layer(), "--cmd",
+    base = setup.base("base-busybox", images.busybox_layer(), "--cmd",
                       "/bin/sh -c 'echo cold start as $(id -u) with $0' word",
                       "--user", "app", "--workingdir", "/home", "--env", "GREETING=hello",
                       "--env", images.PATH,
                       *(word for key, value in LABELS.items()
                         for word in ("--label", f"{key}={value}")))
-    place.build("placeholder", "--base", base, "--placeholder-name", "localhost/busybox-restore")
+    setup.build("placeholder", "--base", base, "--placeholder-name", "localhost/busybox-restore")
     return base, "localhost/busybox-restore"
 
 
-@pytest.fixture(name="place", scope="module")
-def temporary_place():
+@pytest.fixture(name="setup", scope="module")
+def temporary_setup():
     if os.geteuid() != 0:
         raise Skip("needs root")
     if not shutil.which("buildah"):
         raise Skip("there is no buildah")
     with tempfile.TemporaryDirectory(prefix="pictures.", dir="/var/tmp") as directory:
-        place = Place(directory)
-        yield place
-        place.done()
+        setup = Setup(directory)
+        yield setup
+        setup.done()
 
 
-def test_placeholder_keeps_its_base(place):
+def test_placeholder_keeps_its_base(setup):
     """A placeholder has the command, user, labels, folder and environment of its base"""
-    base, made = busybox_placeholder(place)
-    before, after = place.settings(base), place.settings(made)
+    base, made = busybox_placeholder(setup)
+    before, after = setup.settings(base), setup.settings(made)
     equal(after["Entrypoint"], [ENTRY], "entry point")
     equal(len(before["Cmd"]), 4, "words of the base's command")
     for name in ("Cmd", "User", "WorkingDir", "Env"):
@@ -138,68 +138,68 @@ def test_placeholder_keeps_its_base(place):
     equal({key: after["Labels"].get(key) for key in LABELS}, LABELS, "labels")
 
 
-def test_placeholder_starts_the_command(place):
+def test_placeholder_starts_the_command(setup):
     """Its entry point, as the image has it, starts the command where there is no snapshot"""
-    settings = place.settings("localhost/busybox-restore")
-    done = place.inside("localhost/busybox-restore", *settings["Entrypoint"], *settings["Cmd"])
+    settings = setup.settings("localhost/busybox-restore")
+    done = setup.inside("localhost/busybox-restore", *settings["Entrypoint"], *settings["Cmd"])
     equal((done.returncode, done.stdout), (0, "cold start as 0 with word\n"), done.stderr)
-    done = place.inside("localhost/busybox-restore", *settings["Entrypoint"], "/bin/echo", "args")
+    done = setup.inside("localhost/busybox-restore", *settings["Entrypoint"], "/bin/echo", "args")
     equal((done.returncode, done.stdout), (0, "args\n"), done.stderr)
 
 
-def test_placeholder_launches_jobs(place):
+def test_placeholder_launches_jobs(setup):
     """The program that Dynamo's operator puts before commands is in PATH, after one of the base's own"""
     words = ["cuda-checkpoint", "--launch-job", "/bin/echo", "launched"]
-    done = place.inside("localhost/busybox-restore", "/bin/sh", "-c", '"$@"', "sh", *words)
+    done = setup.inside("localhost/busybox-restore", "/bin/sh", "-c", '"$@"', "sh", *words)
     equal((done.returncode, done.stdout), (0, "launched\n"), done.stderr)
-    own = pathlib.Path(place.root("localhost/busybox-restore")) / "usr/local/bin/cuda-checkpoint"
+    own = pathlib.Path(setup.root("localhost/busybox-restore")) / "usr/local/bin/cuda-checkpoint"
     equal(own.exists(), False, "a file where a base may have its own")
 
 
-def test_placeholder_of_an_entry_point(place):
+def test_placeholder_of_an_entry_point(setup):
     """What the base's entry point is stays before arguments, in an image with one static program"""
-    base = place.base("base-distroless", images.program_layer(str(WORKLOAD)), "--entrypoint",
+    base = setup.base("base-distroless", images.program_layer(str(WORKLOAD)), "--entrypoint",
                       '["/bin/workload"]', "--cmd", "--list")
-    place.build("placeholder", "--base", base, "--placeholder-name", "localhost/distroless-restore")
-    settings = place.settings("localhost/distroless-restore")
+    setup.build("placeholder", "--base", base, "--placeholder-name", "localhost/distroless-restore")
+    settings = setup.settings("localhost/distroless-restore")
     equal(settings["Entrypoint"], [ENTRY, "/bin/workload"], "entry point")
     equal(settings["Cmd"], ["--list"], "command")
-    root = pathlib.Path(place.root("localhost/distroless-restore"))
+    root = pathlib.Path(setup.root("localhost/distroless-restore"))
     equal(list(root.glob("lib*")) + list(root.glob("bin/sh")), [], "libraries and shells")
-    done = place.inside("localhost/distroless-restore", *settings["Entrypoint"], *settings["Cmd"])
+    done = setup.inside("localhost/distroless-restore", *settings["Entrypoint"], *settings["Cmd"])
     equal(done.returncode, 0, done.stderr)
     contains(done.stdout, "memfd")
 
 
-def test_placeholder_programs(place):
+def test_placeholder_programs(setup):
     """Its programs are there under their names, executable by all, and are static"""
-    root = pathlib.Path(place.root("localhost/busybox-restore"))
+    root = pathlib.Path(setup.root("localhost/busybox-restore"))
     for name in OURS:
         file = root / "usr/local/bin" / name
         equal(stat.S_IMODE(file.stat().st_mode) & 0o555, 0o555, name)
-        done = place.run("ldd", file, check=False)
+        done = setup.run("ldd", file, check=False)
         contains(done.stdout + done.stderr, "not a dynamic executable")
     for image in ("localhost/busybox-restore", "localhost/distroless-restore"):
-        done = place.inside(image, "/usr/local/bin/restore-entrypoint", "--help")
+        done = setup.inside(image, "/usr/local/bin/restore-entrypoint", "--help")
         equal(done.returncode, 0, done.stderr)
         contains(done.stdout, "usage: restore-entrypoint")
 
 
-def test_agent_image(place):
+def test_agent_image(setup):
     """The agent's image has our programs and CRIU, which start in it, and names of others"""
-    place.build("agent", "cli")
+    setup.build("agent", "cli")
     image = images_name("agent")
-    settings = place.settings(image)
+    settings = setup.settings(image)
     equal(settings["Entrypoint"], ["/usr/local/bin/snapshot-agent"], "entry point")
     equal({key: settings["Labels"].get(f"org.opencontainers.image.{key}")
            for key in ("title", "version", "licenses")},
           {"title": "stasis-agent", "version": image.rpartition(":")[2],
            "licenses": "Apache-2.0"}, "labels")
     for name in ("criu", "/usr/local/sbin/criu"):
-        contains(place.inside(image, name, "--version").stdout, "Version: 4.2.1")
-    contains(place.inside(image, "snapshotctl", "--version").stdout, "snapshotctl ")
-    contains(place.inside(image, "/usr/local/sbin/cuda-checkpoint", "--help").stdout, "--pid")
-    root = pathlib.Path(place.root(image))
+        contains(setup.inside(image, name, "--version").stdout, "Version: 4.2.1")
+    contains(setup.inside(image, "snapshotctl", "--version").stdout, "snapshotctl ")
+    contains(setup.inside(image, "/usr/local/sbin/cuda-checkpoint", "--help").stdout, "--pid")
+    root = pathlib.Path(setup.root(image))
     for name in ("usr/local/libexec/stasis/nsrestore", "usr/local/bin/nsrestore",
                  "usr/local/libexec/stasis/criu-inside.so",
                  "usr/local/libexec/stasis/criu-plugins/stasis_plugin.so",
@@ -207,20 +207,20 @@ def test_agent_image(place):
                  "usr/share/doc/libc6/copyright", "var/lib/dpkg/status.d/libc6"):
         equal((root / name).is_file(), True, name)
     equal((root / "checkpoints").is_dir(), True, "/checkpoints")
-    installed = (place.installed / "usr/local/bin/snapshot-agent").exists()
+    installed = (setup.installed / "usr/local/bin/snapshot-agent").exists()
     equal((root / "usr/local/bin/snapshot-agent").exists(), installed, "snapshot-agent")
 
 
-def test_every_library_is_there(place):
+def test_every_library_is_there(setup):
     """Each program of the agent's image finds its libraries there, and so do the driver's"""
     image = images_name("agent")
-    root = pathlib.Path(place.root(image))
+    root = pathlib.Path(setup.root(image))
     loader = next(root.glob("usr/lib*/**/ld-linux*"))
     seen = 0
     for file in sorted(root.glob("usr/local/bin/*")):
         if file.is_symlink():
             continue
-        done = place.inside(image, f"/{loader.relative_to(root)}", "--list",
+        done = setup.inside(image, f"/{loader.relative_to(root)}", "--list",
                             f"/{file.relative_to(root)}")
         equal((done.returncode, "not found" in done.stdout), (0, False), done.stdout + done.stderr)
         seen += 1
@@ -229,15 +229,15 @@ def test_every_library_is_there(place):
     equal({"libdl.so.2", "libpthread.so.0", "librt.so.1", "libm.so.6"} - names, set(), "libraries")
 
 
-def test_seccomp_step(place):
+def test_seccomp_step(setup):
     """The command of the chart's init container leaves the profile where the kubelet looks"""
     image = images_name("agent")
-    root = pathlib.Path(place.root(image))
+    root = pathlib.Path(setup.root(image))
     (root / "host/seccomp").mkdir(parents=True)
     text = (SOURCE / "charts/shared/templates/daemonset.yaml").read_text()
     lines = [line.strip() for line in text.splitlines() if " /host/seccomp/profiles" in line]
     equal(len(lines), 3, "lines of the init container")
-    done = place.inside(image, "/bin/sh", "-ec", "\n".join(lines))
+    done = setup.inside(image, "/bin/sh", "-ec", "\n".join(lines))
     equal(done.returncode, 0, done.stderr)
     written = root / "host/seccomp/profiles"
     equal([file.name for file in written.iterdir()], ["block-iouring.json"], "files")
@@ -245,24 +245,24 @@ def test_seccomp_step(place):
           (SOURCE / "deploy/seccomp/block-iouring.json").read_text(), "profile")
 
 
-def test_cli_image(place):
+def test_cli_image(setup):
     """The image of the command line is it and its libraries"""
     image = images_name("cli")
-    equal(place.settings(image)["Entrypoint"], ["/usr/local/bin/snapshotctl"], "entry point")
-    done = place.inside(image, "/usr/local/bin/snapshotctl", "--version")
+    equal(setup.settings(image)["Entrypoint"], ["/usr/local/bin/snapshotctl"], "entry point")
+    done = setup.inside(image, "/usr/local/bin/snapshotctl", "--version")
     contains(done.stdout, "snapshotctl ")
-    root = pathlib.Path(place.root(image))
+    root = pathlib.Path(setup.root(image))
     equal([file.name for file in root.glob("usr/local/bin/*")], ["snapshotctl"], "programs")
 
 
-def test_archives(place):
+def test_archives(setup):
     """What is saved is an archive that runtimes import under the image's name; nothing else is left"""
-    before = place.state()
-    place.build("--save", place.saved, "agent", "cli", "placeholder", "--base",
+    before = setup.state()
+    setup.build("--save", setup.saved, "agent", "cli", "placeholder", "--base",
                 "localhost/base-distroless", "--placeholder-name", "localhost/saved-restore")
-    equal(place.state(), before, "what is left")
+    equal(setup.state(), before, "what is left")
     for target in ("agent", "cli", "placeholder"):
-        with tarfile.open(place.saved / f"{target}.tar") as tar:
+        with tarfile.open(setup.saved / f"{target}.tar") as tar:
             content = json.load(tar.extractfile("manifest.json"))
             names = set(tar.getnames())
         equal(len(content), 1, target)
@@ -272,39 +272,39 @@ def test_archives(place):
         equal(content[0]["RepoTags"], [wanted], target)
 
 
-def test_interrupted(place):
+def test_interrupted(setup):
     """A build that is told to end, at any time, leaves nothing, and no half archive"""
-    before = place.state(), archive_sizes(place)
+    before = setup.state(), archive_sizes(setup)
     # While files are arranged, while an image is built, while it is saved.
-    for number, folder, sign in ((signal.SIGINT, place.temporary, "build-images.*/files/agent"),
-                                 (signal.SIGTERM, place.temporary, "build-images.*/build-images.*/root"),
-                                 (signal.SIGHUP, place.saved, ".agent.tar")):
-        with subprocess.Popen([str(word) for word in place.command("--save", place.saved, "agent", "cli")],
+    for number, folder, sign in ((signal.SIGINT, setup.temporary, "build-images.*/files/agent"),
+                                 (signal.SIGTERM, setup.temporary, "build-images.*/build-images.*/root"),
+                                 (signal.SIGHUP, setup.saved, ".agent.tar")):
+        with subprocess.Popen([str(word) for word in setup.command("--save", setup.saved, "agent", "cli")],
                               stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                              stderr=subprocess.DEVNULL, env=place.environment) as build:
+                              stderr=subprocess.DEVNULL, env=setup.environment) as build:
             while build.poll() is None and not any(folder.glob(sign)):
                 time.sleep(0.01)
             build.send_signal(number)
             status = build.wait(timeout=60)
         equal(status, 128 + number, f"status at {sign}")
-        equal((place.state(), archive_sizes(place)), before, f"what is left at {sign}")
+        equal((setup.state(), archive_sizes(setup)), before, f"what is left at {sign}")
 
 
-def archive_sizes(place):
-    return {path.name: path.stat().st_size for path in place.saved.iterdir()}
+def archive_sizes(setup):
+    return {path.name: path.stat().st_size for path in setup.saved.iterdir()}
 
 
-def test_refusals(place):
+def test_refusals(setup):
     """A placeholder needs a base, a target a name that there is, a tree its programs"""
-    done = place.build("placeholder", check=False)
+    done = setup.build("placeholder", check=False)
     equal(done.returncode, 2, "status")
     contains(done.stderr, "--base IMAGE")
-    done = place.build("operator", check=False)
+    done = setup.build("operator", check=False)
     contains(done.stderr, "there is no target operator")
-    empty = place.directory / "empty/usr/local/lib/stasis/criu"
+    empty = setup.directory / "empty/usr/local/lib/stasis/criu"
     empty.mkdir(parents=True)
-    done = place.run(SOURCE / "tools/build-images", "--installed", place.directory / "empty", "cli",
-                     "--storage", place.storage, check=False)
+    done = setup.run(SOURCE / "tools/build-images", "--installed", setup.directory / "empty", "cli",
+                     "--storage", setup.storage, check=False)
     equal(done.returncode, 1, "status")
     contains(done.stderr, "usr/local/bin/snapshotctl is not there")
 

@@ -6,7 +6,7 @@ import time
 import classic
 import machine
 from case import Case, Failure, Processes, Table
-from pod_models import words_of
+from pod_models import parse_events
 
 
 def show(story, kit, work, gpu, model, shown):
@@ -28,9 +28,9 @@ def show(story, kit, work, gpu, model, shown):
                               start_new_session=True)
         # It asks itself until then: two at once would be computed together, with other roundings.
         log = folder / "logs/server.log"
-        case.wait_for_start(workload, lambda: "serves" in words_of(log.read_text(errors="replace")),
+        case.wait_for_start(workload, lambda: "serves" in parse_events(log.read_text(errors="replace")),
                             seconds["cold"])
-        warm = words_of(log.read_text(errors="replace"))["warm"]
+        warm = parse_events(log.read_text(errors="replace"))["warm"]
         story.time("by hand: cold start to tokens", warm["time"] - begin)
         before = model.tokens()
         if model.reproducible:

@@ -18,7 +18,7 @@ import pathlib
 import socket
 import sys
 
-from control_volume import stand_still, tell
+from control_volume import print_event, stand_still
 
 REQUEST = {"ids": [11, 22, 33, 44], "count": 16}
 STAND_IN_BYTES = 64 << 20
@@ -78,13 +78,13 @@ def main():
     parser.add_argument("--port", type=int, default=10020)
     parser.add_argument("--size", choices=("8b", "tiny", "stand-in"), default="8b")
     options = parser.parse_args()
-    tell(event="started")
+    print_event(event="started")
     model = StandIn() if options.size == "stand-in" else Llama(options.size)
     listener = socket.create_server(("127.0.0.1", options.port))
-    tell(event="warm", **model.answer(REQUEST))
-    tell(event="summed", **model.answer({"sums": True}))
+    print_event(event="warm", **model.answer(REQUEST))
+    print_event(event="summed", **model.answer({"sums": True}))
     stand_still()
-    tell(event="serves")
+    print_event(event="serves")
     serve(model, listener)
 
 

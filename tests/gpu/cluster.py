@@ -138,9 +138,9 @@ class Shown:
             pod = self.bed.pod_of_job("model")
             self.look("model", self.running(pod))
             self.story.check("the pod is unprivileged", self.bed.is_unprivileged(pod))
-            wait_until(lambda: "summed" in pod_models.words_of(self.log(pod)) or self.bed.ended(pod),
+            wait_until(lambda: "summed" in pod_models.parse_events(self.log(pod)) or self.bed.ended(pod),
                        "a warm model", limits["cold"])
-            words = pod_models.words_of(self.log(pod))
+            words = pod_models.parse_events(self.log(pod))
             self.story.need("the model answers", "summed" in words, self.log(pod)[-1500:]
                             if "summed" not in words else words["warm"]["ids"])
             self.warm, self.sums = words["warm"]["ids"], words["summed"]["sums"]
@@ -194,7 +194,7 @@ class Shown:
             self.story.time(f"{name}: container running to tokens", time.time() - running)
             self.story.check(f"{name}: same tokens", tokens == self.warm, tokens)
             self.same(name, pid)
-            self.story.check(f"{name}: it was no cold start", "warm" not in pod_models.words_of(self.log(name)),
+            self.story.check(f"{name}: it was no cold start", "warm" not in pod_models.parse_events(self.log(name)),
                              self.log(name)[-200:])
             self.story.check(f"{name}: unprivileged", self.bed.is_unprivileged(name))
             self.report("restore", name)
@@ -268,7 +268,7 @@ def unpack(kit, work):
     return place
 
 
-def told(bed, out):
+def save_diagnostics(bed, out):
     """What the parts said, when something went wrong: all of it in a file, the ends printed."""
     if bed is None or bed.cluster is None:
         return
@@ -325,7 +325,7 @@ def show(story, options, work, beds):
     shown.restore_both()
     if options.by_hand:
         if story.failed:
-            told(bed, story.out)
+            save_diagnostics(bed, story.out)
         bed.close()
         # Its images need the room.
         shutil.rmtree(store)
@@ -373,7 +373,7 @@ def main():
         signal.setitimer(signal.ITIMER_REAL, 45)
         try:
             if story.failed:
-                told(beds[0] if beds else None, story.out)
+                save_diagnostics(beds[0] if beds else None, story.out)
             for bed in beds:
                 bed.close()
         except Exception as problem:  # pylint: disable=broad-except

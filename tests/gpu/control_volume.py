@@ -9,7 +9,7 @@ import time
 POLL_SECONDS = 0.01
 
 
-def tell(**facts):
+def print_event(**facts):
     print(json.dumps({**facts, "time": time.time()}), flush=True)
 
 

@@ -14,7 +14,7 @@ import sys
 import bed as clusters
 import case
 import images
-import place
+import hosts
 import product
 import volumes
 from machine import Failure, wait_until
@@ -129,7 +129,7 @@ class Bed:
     def start_plugin(self, shares=1):
         """shares: so many pods may have the same GPU at once."""
         node = self.cluster.nodes["n1"]
-        place.Daemon(node, "device-plugin").start(
+        hosts.Daemon(node, "device-plugin").start(
             self.kit / "bin/device-plugin", "-each", ",".join(self.gpu.each), "-with",
             ",".join(self.gpu.together), *(["-shares", str(shares)] if shares > 1 else []))
         found = self.cluster.wait_for("node", "n1", lambda one: int(

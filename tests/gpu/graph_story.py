@@ -113,7 +113,7 @@ class GraphStory:
 
         checkpoint = wait_until(settled, "the checkpoint", seconds)
         pod = self.bed.pod_of_job(checkpoint["status"]["jobName"])
-        words = pod_models.words_of(self.log(pod))
+        words = pod_models.parse_events(self.log(pod))
         self.warm, self.sums = words["warm"]["ids"], words["summed"]["sums"]
 
     def restore(self, label):
@@ -127,7 +127,7 @@ class GraphStory:
             self.story.check(f"{label}: the tokens of the one that was saved", tokens == self.warm, tokens)
             rest = wait_answer(pid, self.model.rest)
             self.story.check(f"{label}: the same {self.model.second}", rest == self.sums, str(rest)[:16])
-            self.story.check(f"{label}: it was no cold start", "warm" not in pod_models.words_of(self.log(name)),
+            self.story.check(f"{label}: it was no cold start", "warm" not in pod_models.parse_events(self.log(name)),
                              self.log(name)[-200:])
             self.story.note(f"{label}: events", self.bed.events(name))
             status = self.cluster.get("pod", self.first, gpu_pods.NAMESPACE)["status"]["containerStatuses"][0]

@@ -13,7 +13,7 @@ from machine import Failure, run
 HERE = pathlib.Path(__file__).resolve().parent
 
 
-def words_of(text):
+def parse_events(text):
     """The JSON lines of a server, by their event."""
     found = {}
     for line in text.splitlines():

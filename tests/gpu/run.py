@@ -228,7 +228,7 @@ def out_of_time(*_):
     raise OutOfTime("the case ran into the backstop")
 
 
-def told_to_end(*_):
+def exit_on_signal(*_):
     raise SystemExit("told to end")
 
 
@@ -298,7 +298,7 @@ def main():
     options.out.mkdir(parents=True, exist_ok=True)
     table, processes = Table(options.out.resolve()), Processes()
     signal.signal(signal.SIGALRM, out_of_time)
-    signal.signal(signal.SIGTERM, told_to_end)
+    signal.signal(signal.SIGTERM, exit_on_signal)
     env = Environment(options, processes, table)
     try:
         describe(env)

@@ -18,7 +18,7 @@ import sys
 import time
 import urllib.request
 
-from control_volume import stand_still, tell
+from control_volume import print_event, stand_still
 
 PORT = 18000
 PROMPT = [3, 17, 411, 42, 99, 500, 77, 123]
@@ -101,14 +101,14 @@ def main():
     parser.add_argument("--cache", type=pathlib.Path, default="/tmp/vllm-cache")
     parser.add_argument("--port", type=int, default=PORT)
     options, more = parser.parse_known_args()
-    tell(event="started")
+    print_event(event="started")
     server = Server(options, more)
     first = server.ready()
-    tell(event="warm", **first)
+    print_event(event="warm", **first)
     # Lines stay below what a pipe takes at once: vLLM writes to it as well.
-    tell(event="summed", sums=long_answer(server.port), again=answer(server.port) == first)
+    print_event(event="summed", sums=long_answer(server.port), again=answer(server.port) == first)
     stand_still(server.still_well)
-    tell(event="serves")
+    print_event(event="serves")
     sys.exit(server.wait())
 
 

@@ -19,19 +19,19 @@ class Report:
         self.number = self.failed = 0
         self.lock = threading.Lock()
         if count is not None:
-            self.say(f"1..{count}")
+            self.emit(f"1..{count}")
 
     @staticmethod
-    def say(*lines):
+    def emit(*lines):
         print(*lines, sep="\n", flush=True)
 
     def result(self, title, seconds, problem="", skipped=""):
         with self.lock:
             self.number += 1
             self.failed += bool(problem)
-            self.say(f"{'not ok' if problem else 'ok'} {self.number} - {title}"
-                     + (f" # SKIP {' '.join(skipped.split())}" if skipped and not problem else ""),
-                     *([f"#   {seconds:.1f} s"] if seconds >= 1 else []), *comments(problem))
+            self.emit(f"{'not ok' if problem else 'ok'} {self.number} - {title}"
+                      + (f" # SKIP {' '.join(skipped.split())}" if skipped and not problem else ""),
+                      *([f"#   {seconds:.1f} s"] if seconds >= 1 else []), *comments(problem))
 
     def run(self, title, function, *arguments):
         """Runs a test of a suite that pytest does not run: because cases go on side by side, or with
@@ -51,5 +51,5 @@ class Report:
     def end(self):
         """The exit status."""
         if self.count is None:
-            self.say(f"1..{self.number}")
+            self.emit(f"1..{self.number}")
         return 1 if self.failed else 0

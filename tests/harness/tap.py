@@ -42,9 +42,9 @@ class Tap:
         elif session.items:
             self.report = Report(len(session.items))
         elif self.refused:
-            Report.say(f"1..0 # SKIP {reason_of(self.refused[0])}")
+            Report.emit(f"1..0 # SKIP {reason_of(self.refused[0])}")
         else:
-            Report.say("Bail out! No test has such a name")
+            Report.emit("Bail out! No test has such a name")
 
     def pytest_runtest_logreport(self, report):
         self.phases.append(report)
@@ -60,7 +60,7 @@ class Tap:
 
     @staticmethod
     def pytest_internalerror(excrepr):
-        Report.say("Bail out! pytest failed", *comments(str(excrepr)))
+        Report.emit("Bail out! pytest failed", *comments(str(excrepr)))
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session, exitstatus):

@@ -2,7 +2,7 @@
 """What the suites of faults need: workloads that tell whether they are unhurt, a store with a snapshotctl
 that can be made to fail in it, and a look at everything that may be left behind.
 
-Whatever is started on behalf of a place carries the place's name in its environment, also after a
+Whatever is started on behalf of a setup carries the setup's name in its environment, also after a
 restore. So every process that came of a test can be found, however it is related to it.
 """
 import contextlib
@@ -163,24 +163,24 @@ class Done:
 class Running:
     """A snapshotctl at work. It writes into files, so that nobody waits for who inherits them."""
 
-    def __init__(self, place, arguments, fault):
+    def __init__(self, setup, arguments, fault):
         self.arguments = arguments
-        self.output = tempfile.TemporaryFile("w+", dir=place.directory)
-        self.errors = tempfile.TemporaryFile("w+", dir=place.directory)
-        environment = dict(place.environment)
+        self.output = tempfile.TemporaryFile("w+", dir=setup.directory)
+        self.errors = tempfile.TemporaryFile("w+", dir=setup.directory)
+        environment = dict(setup.environment)
         if fault:
             environment["STASIS_FAULT"] = fault
         self.process = subprocess.Popen(
-            [place.settings.snapshotctl, "--root", place.root, "--json", *arguments],
+            [setup.settings.snapshotctl, "--root", setup.root, "--json", *arguments],
             stdin=subprocess.DEVNULL, stdout=self.output, stderr=self.errors, env=environment,
-            cwd=place.directory)
+            cwd=setup.directory)
         self.pid = self.process.pid
         self.pidfd = os.pidfd_open(self.pid)
 
     def ended(self):
         return self.process.poll() is not None
 
-    def said(self):
+    def has_output(self):
         return os.fstat(self.output.fileno()).st_size > 0
 
     def wait(self):
@@ -198,7 +198,7 @@ class Running:
         return Done(self.arguments, self.process.returncode, *texts)
 
 
-class Place:
+class Setup:
     """A directory with a store, and everything that was started on behalf of it."""
 
     def __init__(self, settings, root=None):
@@ -268,7 +268,7 @@ class Place:
         return [pid for pid in found if parent_of(pid) not in found]
 
     def strays(self, sources):
-        """Processes of this place that belong to none of the sources."""
+        """Processes of this setup that belong to none of the sources."""
         known = set()
         for source in sources:
             known.update(source.processes())
@@ -334,8 +334,8 @@ class Source:
     carries_mappings = True  # whether mappings stay the same over a capture
     options = ()             # of the checkpoint and restore that fit it
 
-    def __init__(self, place, name):
-        self.place = place
+    def __init__(self, setup, name):
+        self.setup = setup
         self.name = name
         self.number = 0
         self.pid = None
@@ -343,7 +343,7 @@ class Source:
         self.members = []  # (pid, Log)
         self.pids = []
         self.picture = {}
-        self.files = tempfile.mkdtemp(prefix="s.", dir=place.directory)
+        self.files = tempfile.mkdtemp(prefix="s.", dir=setup.directory)
 
     # For each kind of source: its command, and which processes of its tree answer where.
 
@@ -362,7 +362,7 @@ class Source:
         return self.name
 
     def start(self):
-        answer = self.place.must("run", "--detach", "--name", self.name, "--", *self.command())
+        answer = self.setup.must("run", "--detach", "--name", self.name, "--", *self.command())
         self.settle(answer["pid"], ready=True)
         return self
 
@@ -447,7 +447,7 @@ class Source:
         self.answer()
 
     def restore(self, reference=None, *options):
-        answer = self.place.must("restore", reference or self.id, "--detach", *self.options,
+        answer = self.setup.must("restore", reference or self.id, "--detach", *self.options,
                                  *options)
         self.settle(answer["pid"])
         return answer
@@ -486,8 +486,8 @@ class TreeSource(Source):
         return ["sh", "-c", "\n".join(lines)]
 
     def of_kind(self, kind):
-        place = f"{self.files}/{kind}-{os.path.basename(self.files)}"
-        return (f"{self.place.settings.workload} {kind} --dir {place} "
+        folder = f"{self.files}/{kind}-{os.path.basename(self.files)}"
+        return (f"{self.setup.settings.workload} {kind} --dir {folder} "
                 f"</dev/null >>{self.files}/{kind}.log 2>&1")
 
     def find_members(self):
@@ -495,7 +495,7 @@ class TreeSource(Source):
         for pid in (self.pid, *children_of(self.pid)):
             arguments = arguments_of(pid)
             if len(arguments) > 1 and arguments[1] in (*KINDS, MAIN_KIND) and \
-                    arguments[0] == self.place.settings.workload:
+                    arguments[0] == self.setup.settings.workload:
                 found.append((pid, Log(f"{self.files}/{arguments[1]}.log")))
         names = {log.path for _, log in found}
         return found if len(names) == len(KINDS) + 1 else []
@@ -511,7 +511,7 @@ class OutsideSource(TreeSource):
     def start(self):
         child = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL,
                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                                 env=self.place.environment, start_new_session=True)
+                                 env=self.setup.environment, start_new_session=True)
         # A zombie would keep its process id from being restored.
         threading.Thread(target=child.wait, daemon=True).start()
         self.settle(child.pid, ready=True)
@@ -524,7 +524,7 @@ class KindSource(Source):
     kind = "big-memory"
 
     def command(self):
-        return ["sh", "-c", f"exec {self.place.settings.workload} {self.kind} --dir {self.files} "
+        return ["sh", "-c", f"exec {self.setup.settings.workload} {self.kind} --dir {self.files} "
                             f"</dev/null >>{self.files}/log 2>&1"]
 
     def find_members(self):
@@ -544,19 +544,19 @@ class CudaSource(Source):
     megabytes = 4
 
     def start(self):
-        self.place.with_cuda()
+        self.setup.with_cuda()
         return super().start()
 
     def command(self):
-        return ["sh", "-c", f"exec {self.place.settings.cuda_workload} --processes 2 "
+        return ["sh", "-c", f"exec {self.setup.settings.cuda_workload} --processes 2 "
                             f"--megabytes {self.megabytes} </dev/null >>{self.files}/log 2>&1"]
 
     def find_members(self):
         return [(self.pid, Log(f"{self.files}/log"))]
 
     def cuda_checkpoint(self, *arguments):
-        return subprocess.run([self.place.settings.cuda_checkpoint, *arguments],
-                              env=self.place.environment, capture_output=True, text=True,
+        return subprocess.run([self.setup.settings.cuda_checkpoint, *arguments],
+                              env=self.setup.environment, capture_output=True, text=True,
                               stdin=subprocess.DEVNULL, timeout=60, check=False)
 
     def cuda_state(self, pid):

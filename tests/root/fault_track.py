@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Cases of faults.py that share a place and run one after the other, and what has to hold after each."""
+"""Cases of faults.py that share a setup and run one after the other, and what has to hold after each."""
 import pathlib
 import re
 import signal
 
-from fault_tools import Place
+from fault_tools import Setup
 
 from harness import check
 
@@ -30,11 +30,11 @@ def fault_of(point, how):
 
 
 class Track:
-    """Cases that share a place and run one after the other."""
+    """Cases that share a setup and run one after the other."""
 
     def __init__(self, settings):
         self.settings = settings
-        self.place = None
+        self.setup = None
         self.source = None
 
     def cases(self):
@@ -45,20 +45,20 @@ class Track:
         return None
 
     def begin(self):
-        """Before a case: a place and a running source, afresh after a failure."""
-        if self.place is None:
-            self.place = Place(self.settings)
+        """Before a case: a setup and a running source, afresh after a failure."""
+        if self.setup is None:
+            self.setup = Setup(self.settings)
         if self.source is None:
             self.source = self.make_source()
 
     def abandon(self):
         """After a failure nothing is trusted any more."""
-        if self.place is not None:
+        if self.setup is not None:
             if self.settings.keep:
-                self.place.end()
+                self.setup.end()
             else:
-                self.place.remove()
-        self.place = self.source = None
+                self.setup.remove()
+        self.setup = self.source = None
 
     def chosen(self):
         return [(name, function) for name, function in self.cases()
@@ -87,11 +87,11 @@ class Track:
 
     def expect_unhurt(self, before):
         """After a capture that went wrong: the source runs on, or it was saved completely."""
-        place, source = self.place, self.source
-        place.expect_quiet([source])
-        added = [name for name in place.snapshots() if name not in before]
+        setup, source = self.setup, self.source
+        setup.expect_quiet([source])
+        added = [name for name in setup.snapshots() if name not in before]
         for reference in added:
-            place.expect_sound(reference)
+            setup.expect_sound(reference)
         if source.alive():
             source.expect_undisturbed()
         else:
@@ -102,16 +102,16 @@ class Track:
 
     def expect_capture_works(self):
         """A checkpoint afterwards works, and takes away what was left before it."""
-        place, source = self.place, self.source
-        done = place.must("checkpoint", *source.selection, "--leave-running")
+        setup, source = self.setup, self.source
+        done = setup.must("checkpoint", *source.selection, "--leave-running")
         reference = f"{done['id']}@{done['version']}"
-        place.must("verify", reference)
-        place.expect_quiet([source])
-        place.expect_clean()
+        setup.must("verify", reference)
+        setup.expect_quiet([source])
+        setup.expect_clean()
         source.answer()
         return reference
 
     def forget_snapshots(self):
-        for name in {reference.partition("@")[0] for reference in self.place.snapshots()}:
-            self.place.must("delete", name, "--all-versions")
-        self.place.expect_clean()
+        for name in {reference.partition("@")[0] for reference in self.setup.snapshots()}:
+            self.setup.must("delete", name, "--all-versions")
+        self.setup.expect_clean()

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The source never gets hurt: everything that can go wrong does, for real.
 
-Tracks run side by side; each has a place of its own and works through its cases in order, mostly
+Tracks run side by side; each has a setup of its own and works through its cases in order, mostly
 with one and the same workload, which has to survive them all.
 
   capture     every fault point of a checkpoint fails, and kills snapshotctl; afterwards the source

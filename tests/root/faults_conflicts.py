@@ -22,7 +22,7 @@ class ConflictTrack(Track):
         self.make = make
 
     def make_source(self):
-        source = self.make(self.place, "source").start()
+        source = self.make(self.setup, "source").start()
         source.answer()
         return source
 
@@ -43,11 +43,11 @@ class ConflictTrack(Track):
 
     def two_checkpoints(self, number, options):
         """One is refused clearly, or both succeed."""
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         source.note()
-        first = place.start("checkpoint", *source.selection, *options)
+        first = setup.start("checkpoint", *source.selection, *options)
         time.sleep(number * 0.04)
-        second = place.start("checkpoint", *source.selection, *options)
+        second = setup.start("checkpoint", *source.selection, *options)
         done = [first.wait(), second.wait()]
         good = [one for one in done if one.status == 0]
         check(good, f"expected one to succeed: {done[0]}; {done[1]}")
@@ -55,49 +55,49 @@ class ConflictTrack(Track):
             check(one.status == 0 or one.code in ("checkpoint-running", "workload-ended",
                                                    "process-gone", "workload-missing"),
                    f"expected it to be refused clearly: {one}")
-        place.expect_quiet([source])
-        for reference in place.snapshots():
-            place.expect_sound(reference)
-        check(len(place.snapshots()) == len(good), f"expected {len(good)} snapshots")
+        setup.expect_quiet([source])
+        for reference in setup.snapshots():
+            setup.expect_sound(reference)
+        check(len(setup.snapshots()) == len(good), f"expected {len(good)} snapshots")
         if options:
             source.expect_undisturbed()
         else:
             check(not source.alive(), "expected the source to end with its checkpoint")
-            source.restore(place.snapshots()[-1])
+            source.restore(setup.snapshots()[-1])
             source.answer()
         self.forget_snapshots()
 
     def source_lives(self):
         """A restore that needs the source's name or process ids while it runs."""
-        place, source = self.place, self.source
-        place.must("checkpoint", *source.selection, "--leave-running")
+        setup, source = self.setup, self.source
+        setup.must("checkpoint", *source.selection, "--leave-running")
         source.note()
         if self.has_own_ids:
-            done = place.call("restore", source.id, "--detach", "--name", source.name)
+            done = setup.call("restore", source.id, "--detach", "--name", source.name)
             check(done.status not in (0, -signal.SIGKILL) and done.code == "workload-exists",
                    f"expected the name to be taken: {done}")
-            done = place.call("run", "--detach", "--name", source.name, "--", "true")
+            done = setup.call("run", "--detach", "--name", source.name, "--", "true")
             check(done.code == "workload-exists", f"expected the name to be taken: {done}")
         else:
-            done = place.call("restore", source.id, "--detach")
+            done = setup.call("restore", source.id, "--detach")
             check(done.status == EXIT_REFUSED and done.code == "pid-taken",
                    f"expected the process ids to be taken: {done}")
-        place.expect_quiet([source])
-        place.expect_clean()
+        setup.expect_quiet([source])
+        setup.expect_clean()
         source.expect_undisturbed()
         self.forget_snapshots()
 
     def save(self):
-        self.place.must("checkpoint", *self.source.selection)
+        self.setup.must("checkpoint", *self.source.selection)
         check(not self.source.alive(), "expected the source to end with its checkpoint")
 
     def two_restores(self):
         """Side by side where each has process ids of its own; else one is refused."""
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         self.save()
         number = source.number
         options = [["--name", name] for name in ("copy", source.name)]
-        running = [place.start("restore", source.id, "--detach", *option) for option in options]
+        running = [setup.start("restore", source.id, "--detach", *option) for option in options]
         done = [one.wait() for one in running]
         good = [one for one in done if one.status == 0]
         check(len(good) == 2 if self.has_own_ids else len(good) == 1,
@@ -111,38 +111,38 @@ class ConflictTrack(Track):
             source.answer()
             if one is not good[-1]:
                 source.stop()
-        place.expect_quiet([source])
+        setup.expect_quiet([source])
         self.forget_snapshots()
 
     def checkpoint_meanwhile(self):
         """Another version of the id that is being restored."""
-        place, source = self.place, self.source
-        other = KindSource(place, "other")
+        setup, source = self.setup, self.source
+        other = KindSource(setup, "other")
         other.kind = "threads"
         other.start()
         self.save()
-        running = place.start("restore", source.id, "--detach")
-        saved = place.call("checkpoint", other.name, "--id", source.id, "--leave-running")
+        running = setup.start("restore", source.id, "--detach")
+        saved = setup.call("checkpoint", other.name, "--id", source.id, "--leave-running")
         done = running.wait()
         check(saved.status == 0 and done.status == 0, f"expected both to succeed: {saved}; {done}")
         source.settle(done.answer["pid"])
         source.answer()
-        for reference in place.snapshots():
-            place.expect_sound(reference)
+        for reference in setup.snapshots():
+            setup.expect_sound(reference)
         other.answer()
         other.stop()
-        place.expect_quiet([source])
+        setup.expect_quiet([source])
         self.forget_snapshots()
 
     def delete_meanwhile(self):
         """A snapshot that is being restored is not deleted."""
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         self.save()
-        reference = place.snapshots()[-1]
-        running = place.start("restore", source.id, "--detach")
+        reference = setup.snapshots()[-1]
+        running = setup.start("restore", source.id, "--detach")
         deleted = []
         while not running.ended() and not any(one.status == 0 for one in deleted):
-            deleted.append(place.call("delete", reference))
+            deleted.append(setup.call("delete", reference))
         done = running.wait()
         for one in deleted:
             check(one.status == 0 or one.code == "snapshot-busy", f"expected it to be busy: {one}")
@@ -154,5 +154,5 @@ class ConflictTrack(Track):
                    f"expected it to be missing: {done}")
             self.abandon()
             return
-        place.expect_quiet([source])
+        setup.expect_quiet([source])
         self.forget_snapshots()

@@ -18,7 +18,7 @@ class DriverTrack(Track):
     BACK = ("state", "restore", "unlock")
 
     def make_source(self):
-        return CudaSource(self.place, "source").start()
+        return CudaSource(self.setup, "source").start()
 
     def cases(self):
         for call in self.CAPTURE:
@@ -33,16 +33,16 @@ class DriverTrack(Track):
                 yield f"driver: restore {rule}", lambda r=rule: self.restore(r)
 
     def with_rule(self, rule, *arguments):
-        self.place.set_machine(rule)
-        done = self.place.call(*arguments)
-        self.place.set_machine()
+        self.setup.set_machine(rule)
+        done = self.setup.call(*arguments)
+        self.setup.set_machine()
         check(done.status not in (0, -signal.SIGKILL) and done.code and
                done.code.startswith("cuda-"), f"expected the driver's failure as cause: {done}")
         return done
 
     def capture(self, rule, options):
         self.source.note()
-        before = self.place.snapshots()
+        before = self.setup.snapshots()
         self.with_rule(rule, "checkpoint", *self.source.selection, *options)
         added = self.expect_unhurt(before)
         check(not added, f"expected no snapshot, seen {added}")
@@ -59,18 +59,18 @@ class DriverTrack(Track):
             if source.cuda_state(pid) == "checkpointed":
                 source.cuda_checkpoint("--toggle", "--pid", str(pid))
         source.answer()
-        self.place.expect_quiet([source])
+        self.setup.expect_quiet([source])
         self.expect_capture_works()
         self.forget_snapshots()
 
     def restore(self, rule):
-        place, source = self.place, self.source
-        place.must("checkpoint", *source.selection)
+        setup, source = self.setup, self.source
+        setup.must("checkpoint", *source.selection)
         check(not source.alive(), "expected the source to end with its checkpoint")
         self.with_rule(rule, "restore", source.id, "--detach")
-        place.expect_quiet()
-        check(place.living_names() == [], "expected no name in use")
-        place.expect_clean()
+        setup.expect_quiet()
+        check(setup.living_names() == [], "expected no name in use")
+        setup.expect_clean()
         source.restore()
         source.answer()
         self.forget_snapshots()
@@ -85,7 +85,7 @@ class HungDriverTrack(Track):
                ("restore", "stasis-superv"), ("unlock", "snapshotctl"), ("unlock", "cuda-worker"))
 
     def make_source(self):
-        return CudaSource(self.place, "source").start()
+        return CudaSource(self.setup, "source").start()
 
     def cases(self):
         for call, victim in self.CAPTURE:
@@ -100,35 +100,35 @@ class HungDriverTrack(Track):
 
     def stopped(self, victim):
         """Somebody stops a helper while the driver works. It goes on, and so does the source."""
-        place = self.place
-        place.set_machine("hang checkpoint")
-        running = place.start("checkpoint", *self.source.selection, "--leave-running")
-        wait_until(lambda: any(sleeps(pid) for pid in place.find("cuda-worker")),
+        setup = self.setup
+        setup.set_machine("hang checkpoint")
+        running = setup.start("checkpoint", *self.source.selection, "--leave-running")
+        wait_until(lambda: any(sleeps(pid) for pid in setup.find("cuda-worker")),
                    "the driver to be at work")
-        for pid in place.find(victim):
+        for pid in setup.find(victim):
             kill(pid, signal.SIGSTOP)
-        place.set_machine()
+        setup.set_machine()
         done = running.wait()
         check(done.status == 0, f"expected it to go on: {done}")
         self.expect_capture_works()
         self.forget_snapshots()
 
     def kill_in(self, call, victim, *arguments):
-        place = self.place
-        helpers = set(place.find("stasis-superv"))
-        place.set_machine(f"hang {call}")
-        running = place.start(*arguments)
-        wait_until(lambda: any(sleeps(pid) for pid in place.find("cuda-worker")) and
-                   (victim == "snapshotctl" or set(place.find(victim)) - helpers),
+        setup = self.setup
+        helpers = set(setup.find("stasis-superv"))
+        setup.set_machine(f"hang {call}")
+        running = setup.start(*arguments)
+        wait_until(lambda: any(sleeps(pid) for pid in setup.find("cuda-worker")) and
+                   (victim == "snapshotctl" or set(setup.find(victim)) - helpers),
                    f"the driver to be in {call}, and {victim} at work")
         victims = [running.pid] if victim == "snapshotctl" else \
-            set(place.find(victim)) - helpers
+            set(setup.find(victim)) - helpers
         for pid in victims:
             kill(pid)
         if victim != "snapshotctl":  # whoever depends on it has to notice
             wait_until(lambda: not any(alive(pid) for pid in victims),
                        f"the end of {victim}")
-        place.set_machine()
+        setup.set_machine()
         done = running.wait()
         check(done.status != 0, f"expected a failure: {done}")
         if victim != "snapshotctl":
@@ -137,7 +137,7 @@ class HungDriverTrack(Track):
 
     def capture(self, call, victim, options):
         self.source.note()
-        before = self.place.snapshots()
+        before = self.setup.snapshots()
         self.kill_in(call, victim, "checkpoint", *self.source.selection, *options)
         added = self.expect_unhurt(before)
         check(not added, f"expected no snapshot, seen {added}")
@@ -145,15 +145,15 @@ class HungDriverTrack(Track):
         self.forget_snapshots()
 
     def restore(self, call, victim):
-        place, source = self.place, self.source
-        place.must("checkpoint", *source.selection)
+        setup, source = self.setup, self.source
+        setup.must("checkpoint", *source.selection)
         check(not source.alive(), "expected the source to end with its checkpoint")
         self.kill_in(call, victim, "restore", source.id, "--detach")
-        place.expect_quiet()
-        check(place.living_names() == [], "expected no name in use")
+        setup.expect_quiet()
+        check(setup.living_names() == [], "expected no name in use")
         source.restore()
         source.answer()
-        place.expect_quiet([source])
+        setup.expect_quiet([source])
         self.forget_snapshots()
 
 

@@ -29,7 +29,7 @@ class KilledTrack(Track):
         self.seconds = {}
 
     def make_source(self):
-        source = KindSource(self.place, "source").start()
+        source = KindSource(self.setup, "source").start()
         source.answer()
         return source
 
@@ -48,15 +48,15 @@ class KilledTrack(Track):
     def interrupted(self, victim, number, moment, *arguments):
         """Runs a command and kills somebody in one of the parts of the time that it takes."""
         verb = arguments[0]
-        before = set(self.place.find("stasis-superv")) if verb == "restore" else set()
+        before = set(self.setup.find("stasis-superv")) if verb == "restore" else set()
         delay = self.seconds[verb] * (moment + self.chance.random()) / self.MOMENTS
         start = time.monotonic()
-        running = self.place.start(*arguments)
+        running = self.setup.start(*arguments)
         time.sleep(delay)
         victims = []
         while not running.ended() and not victims:
             victims = [running.pid] if victim == "snapshotctl" else \
-                [pid for pid in self.place.find(victim) if pid not in before]
+                [pid for pid in self.setup.find(victim) if pid not in before]
         for pid in victims:
             kill(pid, number)
         done = running.wait()
@@ -76,9 +76,9 @@ class KilledTrack(Track):
             self.seconds[verb] = time.monotonic() - start
 
     def capture(self, victim, number, moment):
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         options = ["--leave-running"] if moment % 2 else []
-        self.measure("checkpoint", lambda: place.must("checkpoint", source.name,
+        self.measure("checkpoint", lambda: setup.must("checkpoint", source.name,
                                                       "--leave-running"))
         self.forget_snapshots()
         source.note()
@@ -90,7 +90,7 @@ class KilledTrack(Track):
             # It can't take its own mappings out of the processes again, and a thread that it was
             # just looking into is lost: the one case in which a source can end.
             source.carries_mappings = False
-            place.expect_quiet([source])
+            setup.expect_quiet([source])
             if not source.alive():
                 self.expect_end_of_all(done)
                 return
@@ -101,13 +101,13 @@ class KilledTrack(Track):
     def beside_helper(self):
         """CRIU tries out what the kernel can do on a stopped child, which keeps its socket open.
         With CRIU killed just then, nobody waits for an answer, and no child is left."""
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         for _ in range(self.HELPER_KILLS):
             source.note()
-            running = place.start("checkpoint", source.name, "--leave-running")
+            running = setup.start("checkpoint", source.name, "--leave-running")
             criu = []
             while not running.ended() and not any(children_of(pid) for pid in criu):
-                criu = criu or place.find("criu")
+                criu = criu or setup.find("criu")
             for pid in criu:
                 kill(pid, signal.SIGKILL)
             done = running.wait()
@@ -119,13 +119,13 @@ class KilledTrack(Track):
 
     def kept_from_work(self):
         """Somebody stops CRIU each time that it goes on. The source does not wait for it."""
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         source.note()
         source.carries_mappings = False  # as after a killed CRIU
-        running = place.start("checkpoint", source.name, "--leave-running", "--timeout", "1")
+        running = setup.start("checkpoint", source.name, "--leave-running", "--timeout", "1")
         criu = []
         while not running.ended():
-            criu = [pid for pid in criu if alive(pid)] or place.find("criu")
+            criu = [pid for pid in criu if alive(pid)] or setup.find("criu")
             for pid in criu:
                 kill(pid, signal.SIGSTOP)
             time.sleep(0.001)
@@ -137,20 +137,20 @@ class KilledTrack(Track):
 
     def expect_end_of_all(self, done):
         """With its supervisor the source has ended; what there is of a snapshot is complete."""
-        place = self.place
-        place.expect_quiet()
-        check(place.living_names() == [], "expected no name in use")
-        for reference in place.snapshots():
-            place.expect_sound(reference)
-        check(done.status != 0 or place.snapshots(), f"expected a snapshot: {done}")
+        setup = self.setup
+        setup.expect_quiet()
+        check(setup.living_names() == [], "expected no name in use")
+        for reference in setup.snapshots():
+            setup.expect_sound(reference)
+        check(done.status != 0 or setup.snapshots(), f"expected a snapshot: {done}")
         self.forget_snapshots()
         self.abandon()
 
     def restore(self, victim, number, moment):
-        place, source = self.place, self.source
-        if not place.snapshots():
+        setup, source = self.setup, self.source
+        if not setup.snapshots():
             source.answer()
-            place.must("checkpoint", source.name)
+            setup.must("checkpoint", source.name)
             check(not source.alive(), "expected the source to end with its checkpoint")
             self.number = source.number
         self.measure("restore", lambda: (source.restore(), source.stop()))
@@ -159,11 +159,11 @@ class KilledTrack(Track):
         if done.status == 0 and not (victim == "stasis-superv" and hit):
             source.settle(done.answer["pid"])
         else:
-            place.expect_quiet()
-            check(place.living_names() == [], "expected no name in use")
-            place.expect_sound(place.snapshots()[0])
+            setup.expect_quiet()
+            check(setup.living_names() == [], "expected no name in use")
+            setup.expect_sound(setup.snapshots()[0])
             source.restore()
         source.answer()
         source.stop()
-        place.expect_quiet()
-        place.expect_clean()
+        setup.expect_quiet()
+        setup.expect_clean()

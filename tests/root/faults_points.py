@@ -25,7 +25,7 @@ class CaptureTrack(Track):
         self.left_points = left_points or points  # those to try with --leave-running
 
     def make_source(self):
-        return self.make(self.place, "source").start()
+        return self.make(self.setup, "source").start()
 
     def cases(self):
         never_left = {"capture-committed", "image-delete"}
@@ -41,12 +41,12 @@ class CaptureTrack(Track):
             yield f"{self.title}: delete image-delete {how}", lambda h=how: self.delete(h)
 
     def capture(self, point, how, options):
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         if point.startswith("rehearsal-"):
             options = [*options, "--rehearse"]
         source.note()
-        before = place.snapshots()
-        done = place.call("checkpoint", *source.selection, *options,
+        before = setup.snapshots()
+        done = setup.call("checkpoint", *source.selection, *options,
                           fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
         self.expect_unhurt(before)
@@ -55,9 +55,9 @@ class CaptureTrack(Track):
 
     def delete(self, how):
         reference = self.expect_capture_works()
-        done = self.place.call("delete", reference, fault=fault_of("image-delete", how))
+        done = self.setup.call("delete", reference, fault=fault_of("image-delete", how))
         self.expect_faulted(done, "image-delete", how)
-        check(reference not in self.place.snapshots(), "expected it to be out of sight")
+        check(reference not in self.setup.snapshots(), "expected it to be out of sight")
         self.expect_capture_works()
         self.forget_snapshots()
 
@@ -71,14 +71,14 @@ class OrderTrack(Track):
         for name in self.TAKEN:
             for options in ([], ["--leave-running"]):
                 yield (" ".join(["orders: checkpoint", *options, name]),
-                       lambda n=name, o=options: self.told(n, o))
+                       lambda n=name, o=options: self.pending_signal(n, o))
 
-    def told(self, name, options):
-        place = self.place
-        source = KindSource(place, "source")
+    def pending_signal(self, name, options):
+        setup = self.setup
+        source = KindSource(setup, "source")
         source.kind = "threads"
         source.start()
-        running = place.start("checkpoint", source.name, *options, fault="capture-freeze:stop")
+        running = setup.start("checkpoint", source.name, *options, fault="capture-freeze:stop")
         wait_until(lambda: is_stopped(running.pid), "a checkpoint that has not frozen it yet")
         os.kill(source.pid, signal.SIGSTOP)  # so that it can't receive what it is sent
         wait_until(lambda: is_stopped(source.pid), "a source that stands still")
@@ -87,13 +87,13 @@ class OrderTrack(Track):
         done = running.wait()
         check(done.code == "workload-ending" and name in done.message,
                f"expected it to be refused: {done}")
-        done = place.call("checkpoint", source.name, *options)
+        done = setup.call("checkpoint", source.name, *options)
         check(done.status == EXIT_REFUSED and done.code == "workload-ending",
                f"expected preflight to see it, too: {done}")
-        check(place.snapshots() == [], "expected no snapshot")
+        check(setup.snapshots() == [], "expected no snapshot")
         os.kill(source.pid, signal.SIGCONT)
         wait_until(lambda: not source.alive(), "the end that it was told")
-        place.expect_quiet()
+        setup.expect_quiet()
         shutil.rmtree(source.files)
         os.mkdir(source.files)
 
@@ -109,9 +109,9 @@ class RestoreTrack(Track):
         self.saved_number = 0
 
     def make_source(self):
-        source = self.make(self.place, "source").start()
+        source = self.make(self.setup, "source").start()
         source.answer()
-        self.place.must("checkpoint", *source.selection)
+        self.setup.must("checkpoint", *source.selection)
         self.saved_number = source.number
         check(not source.alive(), "expected the source to end with its checkpoint")
         return source
@@ -123,29 +123,29 @@ class RestoreTrack(Track):
                        lambda p=point, h=how: self.restore(p, h))
 
     def restore(self, point, how):
-        done = self.place.call("restore", self.source.id, "--detach",
+        done = self.setup.call("restore", self.source.id, "--detach",
                                fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
         self.expect_nothing_runs()
         if how == "fail":  # what a kill leaves, the next restore removes
-            self.place.expect_clean()
+            self.setup.expect_clean()
         self.expect_restore_works()
 
     def expect_nothing_runs(self):
-        place = self.place
-        place.expect_quiet()
-        check(place.living_names() == [], f"expected no name in use, seen {place.living_names()}")
-        for reference in place.snapshots():
-            place.expect_sound(reference)
+        setup = self.setup
+        setup.expect_quiet()
+        check(setup.living_names() == [], f"expected no name in use, seen {setup.living_names()}")
+        for reference in setup.snapshots():
+            setup.expect_sound(reference)
 
     def expect_restore_works(self, *options):
         self.source.number = self.saved_number
         self.source.restore(None, *options)
         self.source.answer()
-        self.place.expect_quiet([self.source])
+        self.setup.expect_quiet([self.source])
         self.source.stop()
-        self.place.expect_quiet()
-        self.place.expect_clean()
+        self.setup.expect_quiet()
+        self.setup.expect_clean()
 
 
 class RunTrack(Track):
@@ -158,39 +158,39 @@ class RunTrack(Track):
         yield "run: who is attached to it is killed", self.attached
 
     def start(self, point, how, options):
-        source = KindSource(self.place, "started")
+        source = KindSource(self.setup, "started")
         source.kind = "threads"
         arguments = ["run", "--detach", "--name", source.name, *options, "--", *source.command()]
-        done = self.place.call(*arguments, fault=fault_of(point, how))
+        done = self.setup.call(*arguments, fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
-        self.place.expect_quiet()
-        check(self.place.living_names() == [], "expected no name in use")
-        self.place.expect_clean()
+        self.setup.expect_quiet()
+        check(self.setup.living_names() == [], "expected no name in use")
+        self.setup.expect_clean()
         for log in pathlib.Path(source.files).iterdir():
             log.unlink()
-        source.settle(self.place.must(*arguments)["pid"], ready=True)
+        source.settle(self.setup.must(*arguments)["pid"], ready=True)
         source.answer()
-        self.place.must("stop", source.name)
-        self.place.expect_quiet()
+        self.setup.must("stop", source.name)
+        self.setup.expect_quiet()
 
     def attached(self):
         """Once started, a workload stands alone."""
-        place = self.place
-        source = KindSource(place, "started")
+        setup = self.setup
+        source = KindSource(setup, "started")
         source.kind = "threads"
         command = " ".join(["echo begun;", source.command()[-1]])
-        running = place.start("run", "--name", source.name, "--", "sh", "-c", command)
+        running = setup.start("run", "--name", source.name, "--", "sh", "-c", command)
         # What the workload prints is passed on once it stands alone: not before, when it would be
         # taken along by the end of whoever starts it.
-        wait_until(running.said, "the output of the workload")
+        wait_until(running.has_output, "the output of the workload")
         kill(running.pid)
         running.wait()
-        pid, = [one["pid"] for one in place.must("ps")["workloads"] if one["state"] == "running"]
+        pid, = [one["pid"] for one in setup.must("ps")["workloads"] if one["state"] == "running"]
         source.settle(pid, ready=True)
         source.answer()
-        place.must("checkpoint", source.name)
+        setup.must("checkpoint", source.name)
         check(not source.alive(), "expected it to end with its checkpoint")
         source.restore()
         source.answer()
-        place.must("stop", source.name)
-        place.expect_quiet()
+        setup.must("stop", source.name)
+        setup.expect_quiet()

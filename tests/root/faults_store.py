@@ -29,11 +29,11 @@ class DiskFullTrack(Track):
         self.bytes = 0
 
     def make_source(self):
-        place = self.place
-        os.makedirs(place.root)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g,mode=700", "full", place.root],
+        setup = self.setup
+        os.makedirs(setup.root)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g,mode=700", "full", setup.root],
                        check=True)
-        source = self.make(place, "source").start()
+        source = self.make(setup, "source").start()
         source.answer()
         return source
 
@@ -44,22 +44,22 @@ class DiskFullTrack(Track):
                 yield name, lambda p=part, o=options: self.capture(p, o)
 
     def resize(self, size):
-        subprocess.run(["mount", "-o", f"remount,size={size}", self.place.root], check=True)
+        subprocess.run(["mount", "-o", f"remount,size={size}", self.setup.root], check=True)
 
     def used(self):
-        state = os.statvfs(self.place.root)
+        state = os.statvfs(self.setup.root)
         return (state.f_blocks - state.f_bfree) * state.f_frsize
 
     def capture(self, part, options):
-        place, source = self.place, self.source
+        setup, source = self.setup, self.source
         before = self.used()
         if not self.bytes:
-            place.must("checkpoint", *source.selection, "--leave-running")
+            setup.must("checkpoint", *source.selection, "--leave-running")
             self.bytes = self.used() - before
             self.forget_snapshots()
         source.note()
         # Others fill the disk after preflight, which would refuse the checkpoint.
-        running = place.start("checkpoint", *source.selection, *options, fault="capture-stage:stop")
+        running = setup.start("checkpoint", *source.selection, *options, fault="capture-stage:stop")
         wait_until(lambda: is_stopped(running.pid), "a checkpoint after its preflight")
         self.resize(before + int(self.bytes * part))
         os.kill(running.pid, signal.SIGCONT)
@@ -69,10 +69,10 @@ class DiskFullTrack(Track):
                f"expected code disk-full: {done}")
         added = self.expect_unhurt([])
         check(not added, f"expected no snapshot, seen {added}")
-        place.expect_clean()
+        setup.expect_clean()
         self.expect_capture_works()
         self.forget_snapshots()
-        shutil.rmtree(os.path.join(place.root, ".logs"))
+        shutil.rmtree(os.path.join(setup.root, ".logs"))
         check(self.used() <= before + (1 << 16), f"expected {before} bytes in use after the "
                f"failure, seen {self.used()}")
 
@@ -81,9 +81,9 @@ class DamageTrack(Track):
     """A snapshot in which something is wrong is not restored. (flips.py flips bits all over.)"""
 
     def make_source(self):
-        source = BulkSource(self.place, "source").start()
+        source = BulkSource(self.setup, "source").start()
         source.answer()
-        self.place.must("checkpoint", source.name)
+        self.setup.must("checkpoint", source.name)
         check(not source.alive(), "expected the source to end with its checkpoint")
         return source
 
@@ -93,23 +93,23 @@ class DamageTrack(Track):
             for what in ("missing", "shorter", "longer", "foreign", "link"):
                 yield f"damage: {kind} is {what}", lambda k=kind, w=what: self.spoilt(k, w)
         yield "damage: memory for a place where the process has none", self.misplaced
-        yield "damage: memory for a process that was not saved", self.of_a_stranger
+        yield "damage: memory for a process that was not saved", self.of_an_unknown_process
         yield "damage: unknown format", self.unknown_format
         yield "damage: unknown format, newer members", self.newer_members
         yield "damage: put right again, it restores", self.right_again
 
     @property
     def directory(self):
-        return pathlib.Path(self.place.root, "source/versions/1")
+        return pathlib.Path(self.setup.root, "source/versions/1")
 
     def expect_refused(self, status, *codes):
-        place = self.place
-        done = place.call("restore", self.source.id, "--detach")
+        setup = self.setup
+        done = setup.call("restore", self.source.id, "--detach")
         check(done.status == status and done.code in codes,
                f"expected status {status} with {codes}: {done}")
-        place.expect_quiet()
-        check(place.living_names() == [], "expected no name in use")
-        place.expect_clean()
+        setup.expect_quiet()
+        check(setup.living_names() == [], "expected no name in use")
+        setup.expect_clean()
 
     def kinds(self):
         """One file of each kind: names without their numbers."""
@@ -165,7 +165,7 @@ class DamageTrack(Track):
         struct.pack_into("<Q", index, len(index) * (number < 0) + 64 * number + offset, value)
         (self.directory / "bulk/index").write_bytes(index)
         reseal(self.directory)
-        self.place.must("verify", self.source.id)
+        self.setup.must("verify", self.source.id)
         self.expect_refused(EXIT_DAMAGED, "snapshot-extents")
         for path, data in files.items():
             path.write_bytes(data)
@@ -173,7 +173,7 @@ class DamageTrack(Track):
     def misplaced(self):
         self.with_extent(1, 8, 0x10000)
 
-    def of_a_stranger(self):
+    def of_an_unknown_process(self):
         self.with_extent(-1, 0, 99999)
 
     def with_manifest(self, change, status, code):

@@ -20,7 +20,7 @@ from harness import SOURCE, Failure, Skip, program
 from harness.plugin import needs_root
 from harness.snapshotctl import Log, Snapshotctl, Workload
 
-PLACE = pathlib.Path("/tmp/stasis-fixture")  # is in the snapshots
+DIRECTORY = pathlib.Path("/tmp/stasis-fixture")  # is in the snapshots
 MACHINE_LACKS = {"other-architecture", "cpu-lacks-feature", "criu-missing", "criu-unusable", "criu-too-old"}
 
 
@@ -33,7 +33,7 @@ def restore(product, name):
     if done.returncode != 0:
         raise Failure(f"expected status 0, seen {done.returncode}: {done.stderr[-1500:]}")
     answer = json.loads(done.stdout)
-    return Workload(answer["name"], answer["pid"], PLACE / "log" if name == "pid" else answer["log"])
+    return Workload(answer["name"], answer["pid"], DIRECTORY / "log" if name == "pid" else answer["log"])
 
 
 def check(product, name):
@@ -50,7 +50,7 @@ def check(product, name):
 
 def refuse_alone(criu):
     """CRIU by itself would give the process zeros where Stasis has its memory."""
-    images = next(PLACE.glob("root/*/versions/1/criu"))
+    images = next(DIRECTORY.glob("root/*/versions/1/criu"))
     if not (images.parent / "bulk").exists():
         return
     done = subprocess.run([criu, "restore", "--images-dir", images, "--libdir", images, "--restore-detached"],
@@ -59,31 +59,31 @@ def refuse_alone(criu):
         raise Failure(f"expected CRIU to miss a plugin: status {done.returncode}, {done.stderr[-1500:]}")
 
 
-@pytest.fixture(name="place", scope="module")
-def place_in_snapshots():
+@pytest.fixture(name="directory", scope="module")
+def directory_in_snapshots():
     """One run at a time. The kernel gives the name back however this one ends, so what lies there
     then is a leftover, and no reason to skip."""
     with socket.socket(socket.AF_UNIX) as lock:
         try:
-            lock.bind("\0" + str(PLACE))
+            lock.bind("\0" + str(DIRECTORY))
         except OSError:
-            raise Skip(f"another run uses {PLACE}") from None
-        if PLACE.exists():
-            shutil.rmtree(PLACE)
-        yield PLACE
+            raise Skip(f"another run uses {DIRECTORY}") from None
+        if DIRECTORY.exists():
+            shutil.rmtree(DIRECTORY)
+        yield DIRECTORY
 
 
 @needs_root
 @pytest.mark.parametrize("archive", [
     pytest.param(path, id=f"{path.parent.name}: {path.name}")
     for path in sorted((SOURCE / "tests/fixtures").glob("format-*/*.tar.xz"))])
-def test_formats(request, place, archive):
-    place.mkdir()
-    place.chmod(0o755)  # whatever the umask is: CRIU compares modes, and it is the current directory
+def test_formats(request, directory, archive):
+    directory.mkdir()
+    directory.chmod(0o755)  # whatever the umask is: CRIU compares modes, and it is the current directory
     try:
         with tarfile.open(archive) as tar:
-            tar.extractall(place)
+            tar.extractall(directory)
         refuse_alone(request.config.getoption("--criu"))
-        check(Snapshotctl(program("src/cli/snapshotctl"), str(place / "root")), archive.name.partition(".")[0])
+        check(Snapshotctl(program("src/cli/snapshotctl"), str(directory / "root")), archive.name.partition(".")[0])
     finally:
-        shutil.rmtree(place)
+        shutil.rmtree(directory)

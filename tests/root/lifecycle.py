@@ -231,7 +231,7 @@ def test_a_daemon_outlives_its_command(product):
     contains(workload.log.text(), "asked to end")
 
 
-def test_a_link_in_place_of_a_program(product):
+def test_a_link_instead_of_a_program(product):
     """The snapshot must not get files that the workload may not read."""
     script = "ln -s /etc/shadow /run/stasis/libstasis-gpumem.so; echo ready; sleep 1000"
     workload = product.run("w", [], ["sh", "-c", script])

@@ -107,7 +107,7 @@ def stopped():
 
 
 @case("workload-ending", dump="works", text="SIGTERM")
-def told_to_end():
+def pending_sigterm():
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     os.kill(os.getpid(), signal.SIGTERM)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Places where daemons live: namespaces that a sleeping process holds, and a control group in every
+"""Simulated hosts for daemons: namespaces that a sleeping process holds, and a control group in every
 hierarchy. A daemon is known by the file of its process id, so that another program finds it."""
 import json
 import os
@@ -89,23 +89,23 @@ def start_time(pid):
 class Daemon:
     """One process that goes on when this program ends."""
 
-    def __init__(self, place, name):
-        self.place = place
+    def __init__(self, host, name):
+        self.host = host
         self.name = name
-        self.record = place.directory / f"{name}.pid"
-        self.log = place.directory / f"{name}.log"
+        self.record = host.directory / f"{name}.pid"
+        self.log = host.directory / f"{name}.log"
 
     def start(self, *command, enter=True, environment=None):
         if self.pid is not None:
             return
         words = [str(word) for word in command]
         if enter:
-            words = self.place.command(*words)
-        words = ["/bin/sh", "-c", ENTER, " ".join(map(str, self.place.groups)), *words]
+            words = self.host.command(*words)
+        words = ["/bin/sh", "-c", ENTER, " ".join(map(str, self.host.groups)), *words]
         with open(self.log, "ab") as log:
             process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                       start_new_session=True, cwd=self.place.directory,
-                                       env=environment or self.place.environment)
+                                       start_new_session=True, cwd=self.host.directory,
+                                       env=environment or self.host.environment)
         self.record.write_text(json.dumps([process.pid, start_time(process.pid)]))
         # Its end is seen by alive(); a zombie of ours counts as ended.
         CHILDREN.append(process)
@@ -138,7 +138,7 @@ class Daemon:
 CHILDREN = []
 
 
-class Place:
+class Host:
     """Namespaces and a control group. kinds: of unshare; setup: shell commands to run inside first."""
 
     def __init__(self, directory, group, environment, kinds, setup=""):
