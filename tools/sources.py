@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the checkers share: the project's C files, and C text with comments or strings blanked."""
+"""What the checkers share: the project's source files, and C text with comments or strings blanked."""
 import pathlib
 import re
 import sys
 
 C_FOLDERS = ("src", "tests", "examples", "bench")
+PYTHON_FOLDERS = (*C_FOLDERS, "tools")
 TOKEN = re.compile(
     r'/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.DOTALL)
 
@@ -22,6 +23,19 @@ def c_files(root, folders=C_FOLDERS, suffixes=(".c", ".h")):
             if path.suffix in suffixes and path.is_file():
                 found.append(path)
     return found
+
+
+def _is_python(path):
+    if path.suffix:
+        return path.suffix == ".py"
+    with path.open("rb") as file:
+        return bool(re.match(rb"#!.*python3", file.readline(64)))
+
+
+def python_files(root, folders=PYTHON_FOLDERS):
+    """Modules, and scripts that name Python in their first line."""
+    return [path for folder in folders for path in sorted((root / folder).rglob("*"))
+            if path.is_file() and _is_python(path)]
 
 
 def _blank(text):
