@@ -134,16 +134,16 @@ static void tree_has_root_and_descendants(void **state)
 
 static void namespaces_of_relatives_agree(void **state)
 {
-    struct namespaces own, childs;
+    struct namespaces own, of_child;
     struct error error = ERROR_INIT;
     pid_t pid = start_child(), seen = 0;
 
     (void)state;
     assert_int_equal(namespaces_read(getpid(), &own, &error), 0);
-    assert_int_equal(namespaces_read(pid, &childs, &error), 0);
-    assert_int_equal(namespaces_difference(&own, &childs), 0);
-    childs.inode[NAMESPACE_NETWORK]++;
-    assert_int_equal(namespaces_difference(&own, &childs), 1 << NAMESPACE_NETWORK);
+    assert_int_equal(namespaces_read(pid, &of_child, &error), 0);
+    assert_int_equal(namespaces_difference(&own, &of_child), 0);
+    of_child.inode[NAMESPACE_NETWORK]++;
+    assert_int_equal(namespaces_difference(&own, &of_child), 1 << NAMESPACE_NETWORK);
     assert_int_equal(namespace_pid_to_outer(getpid(), pid, &seen, &error), 0);
     assert_int_equal(seen, pid);
     seen = 0;
