@@ -55,6 +55,8 @@ static int remove_extra_objects(struct apply *apply, const char *path)
     for (size_t i = 0; r == 0 && i < list.count; i++) {
         CLEANUP(free_ptr) char *child = path_join(path, list.names[i]);
 
+        /* The staging directory is not in the archive, but has the large files that are still to be
+         * moved to their paths. */
         if (json_object_get(apply->contents.kept, child) ||
             (apply->target.filled && text_equal(child, apply->target.temporary)))
             continue;
@@ -73,6 +75,8 @@ static int apply_directory(struct apply *apply, const struct rootfs_entry *entry
 
     if (r < 0)
         return r;
+    /* An opaque directory hid the image's files in the source, and the archive of a tree is
+     * complete. In both cases, other files did not exist for the saved processes. */
     if (entry->opaque || apply->contents.is_tree)
         r = remove_extra_objects(apply, entry->path);
     if (r == 0)
@@ -121,7 +125,7 @@ static int check_lost_file(struct apply *apply, const struct rootfs_entry *entry
                      entry->path, entry->user);
 }
 
-/* For an unprivileged user, only changes that he could have made himself are applied. Everything
+/* For an unprivileged user, only changes that this user could have made are applied. Everything
  * else stays as it is in the target. */
 static int apply_as_unprivileged(struct apply *apply, const struct rootfs_entry *entry,
                                  struct error *error)
@@ -164,6 +168,8 @@ static int apply_entries(struct apply *apply, struct error *error)
         if (r < 0)
             return r;
     }
+    /* Creating or removing a name changes the time of its directory. So these times are set last,
+     * when the staging directory is gone, too. */
     rootfs_target_close_staging(&apply->target);
     for (size_t i = apply->time_count; r == 0 && i-- > 0;)
         r = apply_directory_time(apply, &apply->times[i], error);
@@ -225,10 +231,13 @@ static int apply_kind(const char *kind, int archive_fd, int root,
 {
     CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
     CLEANUP(apply_done) struct apply apply = {.target = ROOTFS_TARGET_INIT};
+    /* A first pass checks the whole archive, so that an invalid one changes nothing. */
     int r = rootfs_contents_read(&apply.contents, archive_fd, kind, options, error);
 
     if (r < 0)
         return r;
+    /* The archive is untrusted. With the credentials of an unprivileged target, the kernel refuses
+     * what that target could not have done itself. */
     r = impersonate_creator(&options->ids, options->creator, &impersonation);
     if (r < 0)
         r = error_set(error, "system", r, "Can't take on the credentials of the target's user");

@@ -81,6 +81,8 @@ static int become_unprivileged(const struct rootfs_ids *ids, const struct creden
         r = set_filesystem_ids(user, group);
     if (r < 0)
         return r;
+    /* Capabilities go last, because the calls above need CAP_SETGID and CAP_SETUID. The permitted
+     * set stays, so that impersonation_end() can raise them again. */
     memcpy(none, impersonation->capabilities, sizeof none);
     for (size_t i = 0; i < _LINUX_CAPABILITY_U32S_3; i++)
         none[i].effective = 0;
@@ -147,6 +149,7 @@ int impersonate_creator(const struct rootfs_ids *ids, const struct credentials *
 void impersonation_end(struct impersonation *impersonation)
 {
     if (impersonation->changed && has_capabilities(impersonation)) {
+        /* Capabilities come first, because the next calls need them. */
         (void)set_capabilities(impersonation->capabilities);
         (void)set_filesystem_ids(impersonation->user, impersonation->group);
         (void)set_groups(impersonation->groups, impersonation->group_count);

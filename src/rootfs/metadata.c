@@ -67,6 +67,7 @@ static int set_attribute(struct rootfs_target *target, const char *object,
 {
     int r;
 
+    /* ACLs and file capabilities contain ids, which are translated in a copy of the value. */
     if (length > 0)
         memcpy(target->value, value, length);
     r = attribute_to_outside(target->ids, name, target->value, &length);
@@ -98,8 +99,8 @@ static int set_attributes(struct rootfs_target *target, const char *object,
     return r;
 }
 
-/* An unprivileged user can't give a file to a group that he is not in. The file then keeps his own
- * group. */
+/* An unprivileged user can't give a file to a foreign group. The file then keeps the user's group.
+ */
 static int set_owner(const struct rootfs_target *target, const char *object, const struct stat *st,
                      uint32_t user, uint32_t group)
 {
@@ -125,6 +126,7 @@ int object_set_metadata(struct rootfs_target *target, int fd, const struct rootf
         return error_set(error, "rootfs-owner", EOVERFLOW, "/%s belongs to %" PRIu32 ":%" PRIu32,
                          entry->path, entry->user, entry->group);
     r = fstat(fd, &st) < 0 ? -errno : set_owner(target, object, &st, user, group);
+    /* Linux has no permissions for symbolic links. */
     if (r == 0 && !S_ISLNK(entry->mode) && chmod(object, entry->mode & 07777) < 0)
         r = -errno;
     if (r < 0)
@@ -132,6 +134,7 @@ int object_set_metadata(struct rootfs_target *target, int fd, const struct rootf
     r = set_attributes(target, object, entry, error);
     if (r < 0)
         return r;
+    /* The time of a directory changes with each new entry, so apply.c sets it at the end. */
     if (!S_ISDIR(entry->mode) && utimensat(AT_FDCWD, object, times, 0) < 0)
         return rootfs_apply_error(error, errno, entry->path);
     return 0;

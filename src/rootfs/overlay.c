@@ -145,6 +145,8 @@ static bool has_same_times(const struct statx *a, const struct statx *b)
 
 static bool is_whiteout(const struct statx *st)
 {
+    /* A whiteout is the character device 0:0, or an empty file with an attribute. The caller only
+     * takes samples, so it may skip all empty files. */
     return (S_ISCHR(st->stx_mode) && st->stx_rdev_major == 0 && st->stx_rdev_minor == 0) ||
            (S_ISREG(st->stx_mode) && st->stx_size == 0);
 }
@@ -184,6 +186,8 @@ static int compare_layers(const struct overlay *overlay, int upper, int merged)
 static int open_matching_layer(const struct overlay *overlay, const char *path, int prefix,
                                int merged)
 {
+    /* The mount option is only the text that the runtime once passed. Here and now, that path may
+     * lead to another directory, so the result is compared with the overlay. */
     CLEANUP(close_fd)
     int fd = *path == '/' ? file_open_in_root(prefix, path, O_RDONLY | O_DIRECTORY, 0) : -EINVAL;
     int r = fd < 0 ? fd : compare_layers(overlay, fd, merged);

@@ -121,6 +121,8 @@ bool rootfs_entry_is_permitted(struct rootfs_target *target, const struct rootfs
     struct statx parent, old;
     bool exists;
 
+    /* A missing directory was skipped earlier, and so are its entries. Other errors pass, so that
+     * applying the entry reports them. */
     if (directory < 0 || name_stat(directory, ".", &parent) < 0)
         return directory != -ENOENT && directory != -ENOTDIR;
     if (may_override(target, creator, &parent))
@@ -132,6 +134,7 @@ bool rootfs_entry_is_permitted(struct rootfs_target *target, const struct rootfs
         return false;
     if (entry->kind == ENTRY_HARD_LINK)
         return may_link(target, entry, creator);
+    /* A new object belongs to its creator, who can't give it away without CAP_CHOWN. */
     return entry->kind == ENTRY_WHITEOUT || is_user(creator, entry->user);
 }
 

@@ -22,6 +22,7 @@ static bool may_be_user(const struct credentials *creator, uint32_t user)
 
 static bool may_be_in_group(const struct credentials *creator, uint32_t group)
 {
+    /* Without CAP_FSETID, chmod(2) clears the setgid bit for a group that the caller is not in. */
     return credentials_have_group(creator, group) || credentials_have(creator, CAP_SETGID) ||
            (may_give_away(creator) && credentials_have(creator, CAP_FSETID));
 }
@@ -29,6 +30,7 @@ static bool may_be_in_group(const struct credentials *creator, uint32_t group)
 bool rootfs_may_be_made(const struct credentials *creator, uint32_t mode, uint32_t user,
                         uint32_t group)
 {
+    /* On a directory, these bits give no rights to any process. */
     return S_ISDIR(mode) || ((!(mode & S_ISUID) || may_be_user(creator, user)) &&
                              (!(mode & S_ISGID) || may_be_in_group(creator, group)));
 }

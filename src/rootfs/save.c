@@ -84,6 +84,7 @@ static bool has_mark(int upper_directory, const char *name, const char *mark, co
     char found[8];
     ssize_t n = lgetxattr(object, mark, found, sizeof found);
 
+    /* ERANGE: the attribute exists but is longer than the buffer, like the path in a redirect. */
     if (n < 0)
         return errno == ERANGE && !value;
     return !value || ((size_t)n == strlen(value) && memcmp(found, value, (size_t)n) == 0);
@@ -94,10 +95,14 @@ static bool has_mark(int upper_directory, const char *name, const char *mark, co
 static struct save_mode read_mode_below(const struct save *save, struct save_mode mode,
                                         int upper_directory, const char *name)
 {
+    /* A redirect marks a renamed directory. Its files are in a lower layer under the old name, so
+     * the upper layer does not list them. */
     if (!mode.whole && has_mark(upper_directory, name, save->redirect_name, NULL))
         mode.whole = mode.opaque = true;
     else if (!mode.whole && has_mark(upper_directory, name, save->opaque_name, "y"))
         mode.opaque = true;
+    /* A restore removes from an opaque directory what the archive lacks. That would include the
+     * image's versions of the excluded files. */
     mode.opaque &= !mode.excluded;
     return mode;
 }
@@ -128,6 +133,7 @@ static int save_directory_entry(struct save *save, const struct level *level, co
         return rootfs_writer_whiteout(&save->writer, path, error);
     if (r < 0)
         return rootfs_save_error(error, r, path);
+    /* The contents of another mount are not part of this file system. Only its mount point is. */
     if (st.stx_mnt_id != save->mount)
         return rootfs_writer_mount_point(&save->writer, path, S_ISDIR(st.stx_mode), error);
     if (save->without_user && !S_ISDIR(st.stx_mode) && st.stx_uid == *save->without_user)
@@ -254,6 +260,7 @@ static int find_other_links(struct save *save, const char *path, bool excluded, 
         if (may_have_other_link(save, &st))
             r = add_other_link(save, directory, path, excluded, list.names[i], &st, error);
     }
+    /* Closed before the recursion, so that a deep tree can't exhaust the descriptors. */
     close_fd(&directory);
     for (size_t i = 0; r == 0 && i < list.count; i++) {
         CLEANUP(free_ptr) char *child = path_join(path, list.names[i]);
@@ -279,6 +286,7 @@ static int save_all(struct save *save, int archive_fd, const char *kind,
     save->writer.large = save->large;
     if (r == 0)
         r = save_directory(save, "", mode, error);
+    /* This search reads every directory of the image, so it runs only if it can find something. */
     if (r == 0 && save->upper >= 0 && (save->indexed || has_missing_hard_links(&save->writer)))
         r = find_other_links(save, "", false, error);
     if (r == 0)
@@ -293,6 +301,7 @@ static int64_t read_creation_time(int directory)
 {
     struct statx st;
 
+    /* Without a creation time, every file counts as possibly changed (may_have_other_link()). */
     if (statx(directory, "", AT_EMPTY_PATH, STATX_BTIME, &st) < 0 || !(st.stx_mask & STATX_BTIME))
         return INT64_MIN;
     return st.stx_btime.tv_sec;
@@ -301,6 +310,8 @@ static int64_t read_creation_time(int directory)
 int rootfs_save(const struct rootfs_source *source, int archive_fd, struct rootfs_summary *ret,
                 struct error *error)
 {
+    /* An overlay that was mounted in a user namespace can't write "trusted." attributes. With the
+     * option userxattr it uses "user." instead. */
     bool user = source->user_attributes;
     struct save save = {
         .upper = source->upper,

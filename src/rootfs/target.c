@@ -49,6 +49,7 @@ int rootfs_target_open(struct rootfs_target *target, int root,
     target->creator = options->creator;
     target->bulk = options->bulk;
     target->names = allocate(ATTRIBUTE_MAXIMUM);
+    /* A file capability grows by 4 bytes when it gets the id of a user namespace's root. */
     target->value = allocate(ATTRIBUTE_MAXIMUM + 4);
     return 0;
 }
@@ -67,6 +68,8 @@ int rootfs_target_parent(struct rootfs_target *target, const char *path)
 {
     CLEANUP(free_ptr) char *parent = path_parent(path);
 
+    /* Entries of one directory follow each other in the archive, so the last directory stays
+     * open. */
     if (target->parent >= 0 && text_equal(parent, target->parent_path))
         return target->parent;
     close_fd(&target->parent);
@@ -100,6 +103,8 @@ static int find_location(struct rootfs_target *target, const struct rootfs_entry
     if (r < 0 && r != -ENOENT)
         return rootfs_apply_error(error, r, entry->path);
     location.exists = r == 0;
+    /* Volumes belong to the target, so a restore must not change them. Only the mount id reveals
+     * them all: a bind mount can have the same device number as its parent. */
     if (location.exists && location.st.stx_mnt_id != target->mount &&
         entry->kind != ENTRY_MOUNT_POINT)
         return refuse_mount(error, entry->path);
@@ -164,6 +169,7 @@ static int check_staging_directory(const struct rootfs_target *target, int stagi
         r = name_list_read(staging, &list);
     if (r < 0)
         return r;
+    /* setfsuid(-1) changes nothing, and returns the user that owns the files we create. */
     return S_ISDIR(st.stx_mode) && (st.stx_mode & 0777) == 0700 &&
                    st.stx_uid == (uid_t)setfsuid((uid_t)-1) && st.stx_mnt_id == target->mount &&
                    list.count == 0
@@ -201,7 +207,7 @@ void rootfs_target_close_staging(struct rootfs_target *target)
     (void)unlinkat(target->root, target->temporary, AT_REMOVEDIR);
 }
 
-/* An unprivileged user has no staging directory: his files are made where they belong, one after
+/* An unprivileged user has no staging directory: files are made where they belong, one after
  * the other. */
 int rootfs_target_load_large_files(struct rootfs_target *target,
                                    const struct large_content *contents, size_t count,
@@ -312,6 +318,7 @@ static int write_large_file(const struct rootfs_target *target, const struct roo
     const struct large_content content = {.number = entry->contents, .size = (uint64_t)entry->size};
     int r;
 
+    /* rootfs_target_load_large_files() has already written the contents. */
     if (target->filled)
         return 0;
     if (ftruncate(fd, entry->size) < 0)
@@ -337,6 +344,7 @@ static int write_contents(const struct rootfs_target *target, const struct rootf
     }
     if (written < 0)
         return rootfs_apply_error(error, written, entry->path);
+    /* The archive has no data for a hole at the end, so the file is still too short. */
     if (r == 0 && end < entry->size && ftruncate(fd, entry->size) < 0)
         return rootfs_apply_error(error, errno, entry->path);
     return r;
@@ -348,6 +356,8 @@ static int overwrite_file(struct rootfs_target *target, const struct location *l
                           const struct rootfs_entry *entry, struct rootfs_reader *reader,
                           struct error *error)
 {
+    /* A process may have replaced the file with a link, a FIFO or a terminal. These flags keep
+     * open(2) from following, blocking or acquiring a controlling terminal. */
     const int flags = O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     CLEANUP(close_fd) int fd = openat(location->directory, location->name, flags);
     struct stat st;
@@ -360,6 +370,7 @@ static int overwrite_file(struct rootfs_target *target, const struct location *l
     if (ftruncate(fd, 0) < 0)
         return rootfs_apply_error(error, errno, entry->path);
     r = write_contents(target, entry, reader, fd, error);
+    /* Without capabilities, only the owner may set mode and times. */
     return r == 0 && st.st_uid == (uid_t)setfsuid((uid_t)-1)
                ? object_set_metadata(target, fd, entry, error)
                : r;
@@ -419,6 +430,7 @@ static int make_node(const struct rootfs_target *target, const struct location *
 {
     int r;
 
+    /* The modes keep other users out until finish_object() has set the owner. */
     if (entry->kind == ENTRY_SYMLINK)
         r = symlinkat(entry->target, location->staging, target->temporary);
     else if (S_ISDIR(entry->mode))
@@ -443,6 +455,7 @@ static int add_new_object(struct rootfs_target *target, struct location *locatio
     r = make_node(target, location, entry);
     if (r < 0)
         return rootfs_apply_error(error, r, entry->path);
+    /* O_PATH works for every type, and neither waits for a FIFO nor calls a device driver. */
     fd = openat(location->staging, target->temporary, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &st) < 0)
         return rootfs_apply_error(error, errno, entry->path);
@@ -482,9 +495,8 @@ int rootfs_target_add_hard_link(struct rootfs_target *target, const struct rootf
     return finish_object(target, &location, -1, entry, error);
 }
 
-/* An existing directory keeps its contents. An unprivileged user can't change the metadata of a
- * directory that is not his; rootfs_entry_is_permitted() only accepts one that is right
- * already. */
+/* An existing directory keeps its contents. An unprivileged user can't change the metadata of
+ * another user's directory; rootfs_entry_is_permitted() only accepts one that is right already. */
 static int update_directory(struct rootfs_target *target, const struct location *location,
                             const struct rootfs_entry *entry, struct error *error)
 {
@@ -521,6 +533,7 @@ int rootfs_target_apply_whiteout(struct rootfs_target *target, const struct root
     struct location location;
     int r = rootfs_target_parent(target, entry->path);
 
+    /* Without its directory, the file is already gone. */
     if (r == -ENOENT || r == -ENOTDIR)
         return 0;
     r = find_location(target, entry, &location, error);
@@ -536,6 +549,8 @@ int rootfs_target_add_mount_point(struct rootfs_target *target, const struct roo
 
     if (r < 0)
         return r;
+    /* A mount will cover this object, so only its type matters: a directory can be mounted only on
+     * a directory, and a file only on a file. */
     if (location.exists &&
         (location.st.stx_mnt_id != target->mount || S_ISDIR(location.st.stx_mode) == directory))
         return 0;

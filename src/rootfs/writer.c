@@ -73,6 +73,7 @@ static int add_owner(struct rootfs_writer *writer, const char *path, const struc
 {
     uint32_t user, group;
 
+    /* The archive has ids as the container sees them, because a target may map them differently. */
     if (!id_to_inside(&writer->ids->users, st->stx_uid, &user) ||
         !id_to_inside(&writer->ids->groups, st->stx_gid, &group))
         return error_set(error, "rootfs-owner", EOVERFLOW, "/%s belongs to %" PRIu32 ":%" PRIu32,
@@ -89,6 +90,7 @@ static int add_attribute(struct rootfs_writer *writer, const char *object, const
     size_t length = n < 0 ? 0 : (size_t)n;
     int r;
 
+    /* ENODATA: the attribute was removed after it was listed. */
     if (n < 0)
         return errno == ENODATA ? 0 : rootfs_save_error(error, errno, path);
     r = attribute_to_inside(writer->ids, name, writer->value, &length);
@@ -153,6 +155,7 @@ static int add_file_group(struct rootfs_writer *writer, const struct statx *st, 
 
     if (ARRAY_GROW(writer->groups, index) < 0)
         return -ENOMEM;
+    /* "nocheck": jansson would refuse a path that is not UTF-8. */
     if (json_object_set_new(writer->groups_by_inode, key, json_integer((json_int_t)index)) < 0 ||
         json_object_set_new_nocheck(writer->linked, path, json_true()) < 0)
         return -ENOMEM;
@@ -295,6 +298,7 @@ static int add_regular_file(struct rootfs_writer *writer, int directory, const c
         if (r < 0)
             return r;
     } else if (st->stx_blocks * 512 < st->stx_size) {
+        /* A file with fewer blocks than its size needs may have holes. */
         add_data_ranges(writer, fd, st->stx_size);
     }
     writer->summary.files++;
@@ -308,6 +312,7 @@ static int add_symlink(struct rootfs_writer *writer, int directory, const char *
     char target[PATH_MAX];
     ssize_t n = readlinkat(directory, name, target, sizeof target);
 
+    /* readlink(2) truncates silently, so a full buffer may be an incomplete path. */
     if (n < 0 || n == sizeof target)
         return rootfs_save_error(error, n < 0 ? errno : ENAMETOOLONG, path);
     target[n] = 0;
@@ -442,6 +447,7 @@ int rootfs_writer_open(struct rootfs_writer *writer, int archive_fd, const char 
         return rootfs_save_error(error, ENOMEM, "");
     writer->buffer = allocate(PIECE);
     writer->names = allocate(ATTRIBUTE_MAXIMUM);
+    /* A file capability may grow by 4 bytes when its root id is translated. */
     writer->value = allocate(ATTRIBUTE_MAXIMUM + 4);
     r = open_archive(writer, error);
     if (r == 0)
@@ -457,6 +463,8 @@ int rootfs_writer_close(struct rootfs_writer *writer, struct error *error)
     CLEANUP(free_ptr) char *count = text_format("%" PRIu64, writer->entries);
     int r;
 
+    /* A tar file that is cut between two entries still looks valid. This last entry lets the reader
+     * notice the loss. */
     begin_entry(writer, "", S_IFDIR);
     add_mark(writer, MARK_END, count);
     r = write_header(writer, "", error);
