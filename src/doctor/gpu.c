@@ -155,6 +155,8 @@ static bool is_mps(const char *pid)
     CLEANUP(free_ptr) char *path = text_format("/proc/%s/comm", pid);
     CLEANUP(free_ptr) char *comm = small_file_line(path);
 
+    /* The kernel cuts names at 15 characters, so this matches both the control daemon and the
+     * server. */
     return comm && text_starts_with(comm, "nvidia-cuda-mps");
 }
 
@@ -175,6 +177,7 @@ static void examine_mps(struct findings *findings)
 /* Reports how GPUs reach each other's memory. */
 static void examine_peers(const struct cuda_devices *devices, struct findings *findings)
 {
+    /* Each pair counts twice here, once for each direction. */
     size_t pairs = devices->count * (devices->count - 1), apart = 0, nvlinks = 0;
 
     for (size_t i = 0; i < devices->count; i++) {
@@ -211,6 +214,7 @@ static void examine_devices(struct findings *findings)
 
 void examine_gpus(struct findings *findings)
 {
+    /* STASIS_LIBCUDA may name a stand-in for the driver, which needs no device. */
     if (!has_hardware() && !getenv("STASIS_LIBCUDA")) {
         findings_add(findings, "gpu-none", FINDING_NOTE,
                      "No NVIDIA driver; only workloads without GPUs can run here");

@@ -65,6 +65,8 @@ static void examine_version(struct findings *findings)
 
 static int try_namespace(void *context)
 {
+    /* This runs in a child (trial_run()), so the doctor keeps its own namespaces, and the new one
+     * disappears with the child. */
     return unshare(*(int *)context) < 0 ? -errno : 0;
 }
 
@@ -99,6 +101,7 @@ static void examine_namespaces(struct findings *findings)
 /* A high process id that is not in use. */
 static pid_t free_pid(void)
 {
+    /* The search starts below 32768, the kernel's default for pid_max. */
     for (pid_t pid = 32000; pid > 1000; pid -= 7) {
         if (kill(pid, 0) < 0 && errno == ESRCH)
             return pid;
@@ -114,6 +117,7 @@ static int try_set_tid(void *context)
     long pid;
 
     (void)context;
+    /* A restore gives each process its old id in this way. glibc has no wrapper for clone3(2). */
     pid = syscall(SYS_clone3, &request, sizeof request);
     if (pid < 0)
         return -errno;
@@ -131,6 +135,7 @@ static int try_pagemap_scan(void *context)
     (void)context;
     if (fd < 0)
         return -errno;
+    /* An empty range is enough: a kernel without this request answers ENOTTY. */
     return ioctl(fd, PAGEMAP_SCAN_REQUEST, &request) < 0 ? -errno : 0;
 }
 
@@ -145,6 +150,7 @@ static int read_stopped(pid_t child)
         return -errno;
     if (waitpid(child, NULL, __WALL) < 0)
         return -errno;
+    /* The child is a fork, so this address of the stack is mapped there, too. */
     return process_vm_readv(child, &local, 1, &remote, 1, 0) < 0 ? -errno : 0;
 }
 
@@ -166,6 +172,8 @@ static int try_ptrace(void *context)
 static int try_kcmp(void *context)
 {
     (void)context;
+    /* The result of the comparison does not matter. Kernels can be built without kcmp(2), and
+     * seccomp profiles can block it. */
     return syscall(SYS_kcmp, getpid(), getpid(), KCMP_FILE, 0L, 0L) < 0 ? -errno : 0;
 }
 
@@ -180,6 +188,8 @@ static int try_map_files(void *context)
 
         if (entry->d_name[0] == '.')
             continue;
+        /* Any process can list its entries, but opening one needs CAP_CHECKPOINT_RESTORE or
+         * CAP_SYS_ADMIN. */
         fd = openat(dirfd(directory), entry->d_name, O_RDONLY | O_CLOEXEC);
         return fd < 0 ? -errno : 0;
     }
@@ -226,6 +236,7 @@ static void examine_features(struct findings *findings, bool privileged)
         const struct feature *feature = &features[i];
         int r;
 
+        /* The trial would fail for lack of rights, and wrongly blame the kernel. */
         if (feature->needs_privilege && !privileged)
             continue;
         r = trial_run(feature->attempt, NULL);
@@ -241,6 +252,7 @@ static void examine_yama(struct findings *findings)
 {
     CLEANUP(free_ptr) char *scope = small_file_line("/proc/sys/kernel/yama/ptrace_scope");
 
+    /* Scopes 0 to 2 allow ptrace with CAP_SYS_PTRACE. Only 3 forbids it to everybody. */
     if (!scope)
         findings_add(findings, "yama", FINDING_OK, "Yama does not restrict ptrace");
     else if (text_equal(scope, "3"))
@@ -254,6 +266,7 @@ static void examine_io_uring(struct findings *findings)
 {
     CLEANUP(free_ptr) char *disabled = small_file_line("/proc/sys/kernel/io_uring_disabled");
 
+    /* The value 1 is not enough: it leaves io_uring to privileged processes and to one group. */
     if (text_equal(disabled, "2"))
         findings_add(findings, "io-uring", FINDING_OK, "io_uring is off on this machine");
     else

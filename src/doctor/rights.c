@@ -95,6 +95,7 @@ static void examine_cgroups(struct findings *findings)
 {
     struct statfs fs;
 
+    /* With version 1 and in hybrid mode, this path is a tmpfs with the hierarchies below it. */
     if (statfs("/sys/fs/cgroup", &fs) < 0)
         findings_add(findings, "cgroups", FINDING_NOTE, "Control groups are not mounted");
     else if ((uint64_t)fs.f_type == CGROUP2_MAGIC)
@@ -108,6 +109,7 @@ static void examine_security_modules(struct findings *findings)
     CLEANUP(free_ptr) char *label = small_file_line("/proc/self/attr/current");
     CLEANUP(free_ptr) char *enforcing = small_file_line("/sys/fs/selinux/enforce");
 
+    /* Both modules also have a mode that only logs (permissive, complain), which does no harm. */
     if (text_equal(enforcing, "1"))
         findings_add(findings, "security-module", FINDING_WARNING, "SELinux is enforcing%s%s",
                      label ? "; this process has the label " : "", label ? label : "");

@@ -33,6 +33,7 @@ static char *existing_directory(const char *root)
             free(path);
             return text_copy(".");
         }
+        /* The parent of "/name" is "/", so the first slash stays. */
         slash[slash == path] = 0;
     }
     return path;
@@ -64,6 +65,8 @@ static void examine_room(const char *root, const char *path, struct findings *fi
     if (statvfs(path, &fs) < 0)
         return;
     bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
+    /* A snapshot is about as large as the memory of its workload, which may be all of the
+     * machine's. */
     if (bytes < least_room)
         level = FINDING_WARNING;
     else if (bytes < total)
@@ -98,6 +101,7 @@ static int open_nameless(const char *directory, int flags)
     int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC | flags, 0600);
     CLEANUP(free_ptr) char *name = NULL, *path = NULL;
 
+    /* Kernels that don't know O_TMPFILE answer EISDIR or ENOENT (open(2)). */
     if (fd >= 0 || (errno != EOPNOTSUPP && errno != EISDIR && errno != ENOENT))
         return fd < 0 ? -errno : fd;
     name = text_format("%s/.speed", directory);
@@ -133,6 +137,7 @@ static int read_blocks(int fd, char *block, double *ret_rate)
     uint64_t start;
     ssize_t n;
 
+    /* Without O_DIRECT, the data just written would be read from the page cache. */
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     if (lseek(fd, 0, SEEK_SET) < 0)
         return -errno;
@@ -152,6 +157,7 @@ static int measure_speed_of_file(int fd, struct machine_speed *speed)
     uint64_t state = 88172645463325252u;
     int r;
 
+    /* O_DIRECT needs an aligned buffer. */
     if (posix_memalign(&block, 4096, BLOCK) != 0)
         return -ENOMEM;
     for (size_t i = 0; i < BLOCK / sizeof state;
