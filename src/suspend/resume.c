@@ -45,6 +45,7 @@ static int read_suspended_process(struct resume *resume, const json_t *entry, st
         r = device_objects_from_json(objects, &resume->targets[resume->count].objects, error);
         resume->count += r == 0;
     }
+    /* A suspension can last long enough for a pid to be reused, so the start time is compared. */
     if (r < 0 ||
         !process_alive_since(pid, (uint64_t)json_integer_value(json_object_get(entry, "start"))))
         return r;
@@ -61,6 +62,7 @@ static int read_suspension_record(struct resume *resume, struct error *error)
     const json_t *list = json_object_get(resume->record, "processes");
     size_t count = json_array_size(list);
 
+    /* The record names each path, and cuda_group_add() finds only those that are registered. */
     device_path_use_direct();
     resume->targets = allocate((count + 1) * sizeof *resume->targets);
     resume->vaults = allocate((count + 1) * sizeof *resume->vaults);
@@ -136,6 +138,7 @@ static int restore_gpu_state(struct resume *resume, struct error *error)
 {
     int r = cuda_group_mark(&resume->group, resume->subject.directory, SUSPENSION_RECORD, error);
 
+    /* The copy runs in the background while the driver restores the rest of the state. */
     if (r == 0)
         r = start_device_load(resume, error);
     phases_next(&resume->phases, "CUDA state");
@@ -225,6 +228,7 @@ static int resume_tree(struct resume *resume, struct error *error)
         return r;
     r = restore_gpu_state(resume, error);
     if (r < 0) {
+        /* The record still exists, so this returns the processes to their suspended state. */
         (void)cuda_group_abort(&resume->group, NULL);
         return r;
     }

@@ -45,6 +45,7 @@ static int check_free_space(const char *directory, uint64_t files, uint64_t stag
 int suspend_find_space(const char *directory, uint64_t files, uint64_t staged, char **ret_path,
                        struct error *error)
 {
+    /* The path is recorded for `resume`, which may run in another working directory. */
     CLEANUP(free_ptr) char *whole = realpath(directory, NULL);
     uint64_t random;
     int r;
@@ -54,6 +55,7 @@ int suspend_find_space(const char *directory, uint64_t files, uint64_t staged, c
     r = check_free_space(whole, files, staged, error);
     if (r < 0 || files == 0)
         return r;
+    /* Other users may write to the directory, and could take a predictable name first. */
     if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random)
         return error_set(error, "system", errno, "Can't get random bytes");
     *ret_path = text_format("%s/" SUSPENSION_FILES_PREFIX "%016" PRIx64, whole, random);

@@ -114,6 +114,8 @@ static int prepare_suspend(struct suspend *suspend, struct error *error)
         r = fault_point("suspend-begun", error);
     if (r == 0 && suspend->bytes > 0)
         r = bulk_writer_new(suspend->files_fd, &suspend->bulk, error);
+    /* Creating a CUDA context takes long, so the process that copies starts, and becomes ready,
+     * before the workload is locked. */
     if (r == 0 && suspend->bytes > 0)
         r = device_save_prepare(suspend->bulk, suspend->gpus.uuids, suspend->gpus.uuid_count,
                                 &suspend->save, error);
@@ -162,15 +164,20 @@ static int finish_device_copy(struct suspend *suspend, struct error *error)
 static int save_gpu_state(struct suspend *suspend, struct error *error)
 {
     struct cuda_group *group = &suspend->gpus.group;
+    /* If this process is killed, the record decides what the broker does: without it the tree
+     * continues, with it the tree stays suspended. */
     int r = cuda_group_mark(group, suspend->subject.directory, SUSPENSION_RECORD, error);
 
     phases_next(&suspend->phases, "lock GPUs");
     if (r == 0)
         r = cuda_group_quiesce(group, suspend->request->timeout_seconds * 1000, error);
+    /* A process may have allocated its first device memory since its path was chosen. */
     if (r == 0)
         r = capture_gpus_check_paths(group, error);
     if (r == 0)
         r = fault_point("suspend-locked", error);
+    /* Unlike in a checkpoint, the threads keep running, and could map something at addresses that
+     * the driver needs again. So the mappings are compared before and after the save. */
     if (r == 0)
         r = address_space_record(group, &suspend->addresses, error);
     if (r == 0)
@@ -226,6 +233,7 @@ static int undo_suspend(struct suspend *suspend, int result, struct error *error
     int r;
 
     device_save_free(STEAL_PTR(suspend->save));
+    /* The record goes first: while it exists, cuda_group_abort() leaves the processes saved. */
     if (suspension_exists(suspend->subject.directory))
         (void)suspension_end(suspend->subject.directory, NULL);
     r = cuda_group_abort(&suspend->gpus.group, &problem);
@@ -270,6 +278,7 @@ static int suspend_tree(struct suspend *suspend, struct error *error)
     if (suspension_exists(suspend->subject.directory))
         return error_set(error, "workload-suspended", 0, "Process %d is suspended",
                          (int)suspend->subject.suspended);
+    /* A suspend or resume that was killed may have left a draft and its files. */
     suspension_drop_draft(suspend->subject.directory);
     r = check_suspend(suspend, error);
     if (r < 0)
