@@ -158,6 +158,7 @@ static void handle_finish(struct kube_handle *handle, json_t *body, struct error
         error_move(&own, error);
     if (own.code && own.number == 0)
         own.number = -kube_errno(own.code);
+    /* The handle is freed first, because the callback may free the client with all its handles. */
     handle_free(handle);
     function(&answer, own.code ? &own : NULL, context);
     error_done(&own);
@@ -203,6 +204,7 @@ static int receive_data(const char *data, size_t length, void *context)
     struct kube_handle *handle = context;
     int r;
 
+    /* A refused watch has a single Status object as its body, not a stream of events. */
     if (handle->line && is_success(handle))
         return receive_lines(handle, data, length);
     r = buffer_append(&handle->received, data, length);
@@ -221,6 +223,8 @@ static bool try_again(struct kube_handle *handle)
     uint64_t pause = handle->retry_after_msec ? handle->retry_after_msec : THROTTLED_MSEC;
     uint64_t at = loop_now(client->loop) + pause * 1000;
 
+    /* Tokens expire and are replaced, so the cached one may be out of date. One more attempt with a
+     * fresh token shows whether that was the reason. */
     if (handle->status == 401 && !handle->token_again && client->config) {
         handle->token_again = true;
         start_attempt(handle);
@@ -266,6 +270,7 @@ static void receive_end(const struct error *error, void *context)
     struct error copy = ERROR_INIT;
 
     handle->exchange = NULL;
+    /* If receive_lines() has ended the transfer, its error is the cause of the transport's. */
     if (handle->error.code) {
         error_move(&copy, &handle->error);
     } else if (error) {
@@ -288,6 +293,7 @@ static void start_attempt(struct kube_handle *handle)
     struct http_transport *transport = &client->transport;
     const struct http_receiver receiver = {receive_head, receive_data, receive_end, handle};
     uint64_t now = loop_now(client->loop);
+    /* All attempts share one deadline. At least 1 ms is passed on, because 0 means no limit. */
     uint64_t left = handle->deadline > now ? (handle->deadline - now) / 1000 : 0;
     const char *token =
         client->config ? kube_config_token(client->config, now, handle->token_again) : NULL;

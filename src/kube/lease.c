@@ -52,6 +52,7 @@ static void lease_wait(struct kube_lease *lease, uint64_t usec)
 
 bool kube_lease_is_acquired(const struct kube_lease *lease)
 {
+    /* The flag alone is not enough: in a busy or stopped process, the expiry timer runs late. */
     return lease->is_acquired && loop_now(lease->loop) < lease->valid_until_usec;
 }
 
@@ -123,6 +124,7 @@ static void lease_written(struct kube_lease *lease, const json_t *object)
     }
     lease->is_acquired = true;
     loop_timer_set(lease->expiry, lease->valid_until_usec);
+    /* A renewal after one third of the duration leaves another third for further attempts. */
     loop_timer_set(lease->timer, lease->sent_usec + duration_usec(lease) / 3);
     if (!before && lease->options.acquired)
         lease->options.acquired(lease->options.context);
@@ -139,6 +141,7 @@ static void receive_written(const struct kube_answer *answer, const struct error
         return;
     }
     free(STEAL_PTR(lease->version)); /* unknown now: read it again */
+    /* These mean that the lease has changed. The server works, so there is no reason to wait. */
     if (error_is(error, "kube-conflict") || error_is(error, "kube-exists") ||
         error_is(error, "kube-not-found"))
         loop_timer_set(lease->timer, 0);
@@ -221,6 +224,8 @@ static bool is_expired_by_date(const struct kube_lease *lease, const json_t *obj
 
 static void lease_examine_holder(struct kube_lease *lease, const json_t *object)
 {
+    /* Clocks of machines differ, so the holder's dates don't decide a takeover. The lease has
+     * expired when its version has not changed for its duration, by our own clock. */
     uint64_t now = loop_now(lease->loop), over = lease->version_seen_usec + holder_duration(object);
     uint64_t look = now + duration_usec(lease) / 5;
 
@@ -274,6 +279,7 @@ static void lease_timer(struct loop_source *source, uint64_t now_usec, void *con
 
     (void)source;
     (void)now_usec;
+    /* A renewal needs no read: the server refuses the write if the version is out of date. */
     if (lease->is_acquired && lease->version)
         lease_take_over(lease);
     else
@@ -337,6 +343,7 @@ void kube_lease_release(struct kube_lease *lease, void (*released)(void *context
     loop_source_free(lease->timer);
     lease->timer = NULL;
     if (!was_acquired) {
+        /* The callback comes from the loop in this case too, never before this function returns. */
         loop_add_timer(lease->loop, 0, release_without_request, lease, &lease->timer);
         return;
     }

@@ -128,6 +128,8 @@ static void queue_add_at(struct kube_queue *queue, const char *key, uint64_t at)
 {
     struct queue_item *item = get_queue_item(queue, key);
 
+    /* A key is never processed twice at the same time. But the running work may have read the state
+     * before this change, so kube_queue_done() queues the key again. */
     if (item->working) {
         if (at < item->again_usec)
             item->again_usec = at;
@@ -153,6 +155,7 @@ static uint64_t retry_pause(const struct kube_queue *queue, const struct queue_i
     uint64_t most = (uint64_t)queue->options.retry_most_msec * 1000;
     unsigned doublings = item->failures - 1;
 
+    /* The first test keeps the shift from overflowing after many failures. */
     return doublings >= 30 || least << doublings > most ? most : least << doublings;
 }
 

@@ -162,6 +162,7 @@ static uint32_t random_number(const struct kube_reflector *reflector)
 
     if (reflector->options.random)
         return reflector->options.random(reflector->options.random_context);
+    /* The number only spreads requests over time, so 0 after a failure is good enough. */
     (void)!getrandom(&number, sizeof number, GRND_NONBLOCK);
     return number;
 }
@@ -257,6 +258,7 @@ static int take_page(struct kube_reflector *reflector, const json_t *list, struc
     json_t *item;
     int r = 0;
 
+    /* Go encodes a list without elements as null if it was never allocated. */
     if ((items && !json_is_array(items) && !json_is_null(items)) || !*kube_resource_version(list) ||
         ++reflector->pages > PAGE_MAXIMUM) {
         kube_error_set(error, "kube-protocol", "GET %s: the answer is not a list", reflector->path);
@@ -321,6 +323,7 @@ static void reflector_list(struct kube_reflector *reflector)
     const struct kube_request request = {.path = reflector->path, .query = query};
 
     if (!reflector->next_page) {
+        /* Each listed object gets the new generation. Those that keep the old one were deleted. */
         reflector->generation++;
         reflector->pages = 0;
         reflector->counts.lists++;
@@ -364,6 +367,7 @@ static int take_event(struct kube_reflector *reflector, const struct watch_event
     bool old = object_version_is_old(version, reflector->version);
     int r = 0;
 
+    /* The HTTP status was sent when the watch began, so later errors arrive as events. */
     if (event->type == WATCH_ERROR)
         return take_error(reflector, event->object, error);
     if (event->type == WATCH_DELETED)
@@ -388,13 +392,13 @@ static bool is_temporary_watch_error(const struct error *error)
 static void watch_failed(struct kube_reflector *reflector, const struct error *error,
                          unsigned retry_after_msec)
 {
+    /* After these errors, a watch from the same position would fail in the same way. */
     if (error_is(error, "kube-gone") || error_is(error, "kube-protocol") ||
         error_is(error, "kube-too-large") || error_is(error, "kube-invalid") ||
         (reflector->failures >= WATCH_ATTEMPTS && !is_temporary_watch_error(error)))
         reflector->list_next = true;
-    if (error_is(
-            error,
-            "kube-gone")) /* the server works: count these separately, to keep the pause short */
+    /* The server works, so these failures are counted separately, to keep the pause short. */
+    if (error_is(error, "kube-gone"))
         reflector->failures = reflector->gone++;
     reflector_retry(reflector, error, retry_after_msec);
 }
@@ -459,9 +463,12 @@ static void reflector_watch(struct kube_reflector *reflector)
     /* A random duration prevents that all clients renew their watches at the same moment. */
     if (!seconds)
         seconds = WATCH_LEAST_SEC + random_number(reflector) % (WATCH_LEAST_SEC + 1);
+    /* Bookmarks advance the position while no selected object changes. Without them it would become
+     * too old for the server, and a new list would be needed. */
     query = text_format("watch=1&allowWatchBookmarks=true&timeoutSeconds=%u&resourceVersion=%s%s",
                         seconds, position, reflector->selectors);
     request.query = query;
+    /* The server ends the watch. Our own limit is for a connection that has died silently. */
     request.timeout_msec = seconds * 1000 + GRACE_MSEC;
     reflector->counts.watches++;
     reflector->answered = false;
@@ -502,6 +509,7 @@ struct kube_reflector *kube_reflector_new(struct kube_client *client,
     reflector->page_size = options->page_size ? options->page_size : PAGE_SIZE;
     reflector->path = text_copy(options->path);
     reflector->selectors = make_selectors(options);
+    /* These strings are the caller's, and may be freed after this call. */
     reflector->options.path = reflector->options.label_selector = NULL;
     reflector->options.field_selector = NULL;
     reflector->list_next = true;

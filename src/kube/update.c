@@ -78,6 +78,8 @@ static void update_retry(struct kube_update *update, const struct kube_answer *a
         pause = PAUSE_MOST_MSEC;
     if (answer->retry_after_msec > pause)
         pause = answer->retry_after_msec;
+    /* The next attempt reads the object again. It may have changed, even by our own write if only
+     * the answer was lost. */
     loop_timer_set(update->timer, loop_now(loop) + pause * 1000);
 }
 
@@ -95,6 +97,8 @@ static void receive_written(const struct kube_answer *answer, const struct error
 
 static void write_object(struct kube_update *update, const json_t *object, bool create)
 {
+    /* An object that was read includes its resourceVersion, so the server refuses a PUT that would
+     * overwrite the change of another client. */
     const struct kube_request request = {.method = create ? "POST" : "PUT",
                                          .path = create ? update->collection : update->path,
                                          .body = object};
