@@ -58,6 +58,7 @@ static int catch_signals(void)
     (void)sigemptyset(&caught);
     for (size_t i = 0; i < sizeof passed_signals / sizeof passed_signals[0]; i++)
         (void)sigaddset(&caught, passed_signals[i]);
+    /* A signal that is not blocked takes its usual action instead of reaching the descriptor. */
     (void)sigprocmask(SIG_BLOCK, &caught, NULL);
     /* One may have arrived when the program ran already, but this function was not called yet. */
     if (interrupt_recorded())
@@ -147,6 +148,7 @@ static void restore_terminal(void)
 static void end_by_signal(int number)
 {
     restore_terminal();
+    /* The parent has to see an end by this signal, not an exit status. */
     (void)signal(number, SIG_DFL);
     (void)raise(number);
 }
@@ -157,6 +159,7 @@ static void end_without_reader(void)
 {
     struct sigaction action;
 
+    /* If the parent has chosen to ignore SIGPIPE, that choice stays. */
     if (sigaction(SIGPIPE, NULL, &action) == 0 && action.sa_handler != SIG_IGN)
         (void)signal(SIGPIPE, end_by_signal);
 }
@@ -198,6 +201,7 @@ static void serve_terminal(const char *state, const struct workload *workload,
                            struct supervisor *supervisor, int log)
 {
     CLEANUP(close_fd) int signals = catch_signals();
+    /* poll(2) always reports a regular file as readable, so it can't wait for the log itself. */
     CLEANUP(close_fd) int changes = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
     const int timeout = watch_log(changes, log);
     bool input = text_equal(workload->stdio, "pty");
@@ -216,6 +220,8 @@ static void serve_terminal(const char *state, const struct workload *workload,
                                  {.fd = input ? STDIN_FILENO : -1, .events = POLLIN}};
 
         (void)poll(waits, 4, timeout);
+        /* The events only wake this loop. They are discarded before the log is read, so that a
+         * write in between wakes it again. */
         (void)!read(changes, events, sizeof events);
         print_new_output(log);
         if (waits[2].revents)
@@ -233,6 +239,7 @@ static int read_workload_result(const char *state, const struct workload *worklo
     struct workload last = WORKLOAD_INIT;
     int status = 0, r;
 
+    /* A checkpoint ends its source with SIGKILL, which must not look like a failure. */
     if (workload_load(state, workload->name, &last, NULL) == 0 && last.saved) {
         /* In a terminal, the workload has usually left a prompt in the last line. */
         bool prompt = text_equal(workload->stdio, "pty") && isatty(STDERR_FILENO);
@@ -277,6 +284,7 @@ int follow_log(const char *state, const char *name, const char *log, bool follow
         return error_set(error, errno == ENOENT ? "workload-missing" : "system", errno,
                          "Can't open the log of %s", name);
     do {
+        /* Checked before the log is read. In the other order, the last output could be missed. */
         bool alive = follow && workload_alive(state, name);
 
         print_new_output(fd);

@@ -19,6 +19,7 @@ struct engine {
  * installed, does not work or does not know the container. */
 static json_t *inspect_container(const struct engine *engine, const char *name)
 {
+    /* "--" keeps a name that begins with a dash from being read as an option. */
     const char *const arguments[] = {engine->program, "container", "inspect", "--", name, NULL};
     CLEANUP(free_ptr) char *answer = program_output(arguments, engine->user);
 
@@ -51,6 +52,7 @@ static bool parse_engine_answer(const json_t *answer, struct engine_container *r
 int container_engine_find(const char *name, struct engine_container *ret, struct error *error)
 {
     CLEANUP(workload_user_done) struct workload_user user = WORKLOAD_USER_INIT;
+    /* Containers of rootless podman are known only to the podman of their user. */
     const char *caller = getenv("SUDO_USER");
     bool has_user = caller && workload_user_find(caller, &user, NULL) == 0;
     const struct engine engines[] = {{"Docker", "docker", NULL},

@@ -31,6 +31,7 @@ static void ensure_standard_descriptors(void)
 /* Errors of the command line are also reported as JSON, although the parser has failed. */
 static bool json_wanted(int argc, char **argv)
 {
+    /* Arguments after "--" belong to the workload. */
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
         if (strcmp(argv[i], "--json") == 0)
             return true;
@@ -86,6 +87,7 @@ static int run_command(struct invocation *invocation)
     invocation->reporter = progress_line_reporter(line);
     invocation->notes = progress_line_notes(line);
     result = call_handler(invocation, &error);
+    /* The progress line ends first, because the error goes to the same stream. */
     progress_line_free(line);
     result = command_exit_status(invocation, result, &error);
     error_done(&error);

@@ -67,6 +67,7 @@ json_t *json_text(const char *text)
 {
     json_t *string = json_string(text);
 
+    /* JSON strings must be UTF-8, but paths and command lines may contain any bytes. */
     if (!string) {
         CLEANUP(free_ptr) char *safe = text_safe(text);
 
@@ -77,6 +78,7 @@ json_t *json_text(const char *text)
 
 void print_json_object(FILE *stream, json_t *object)
 {
+    /* With ASCII only, text from a snapshot can't send U+0080 to U+009F to a terminal. */
     (void)json_dumpf(object, stream, JSON_INDENT(2) | JSON_ENSURE_ASCII);
     (void)fputc('\n', stream);
     json_decref(object);
@@ -87,6 +89,7 @@ static size_t text_columns(const char *text, size_t length)
 {
     size_t columns = 0;
 
+    /* Bytes of the form 10xxxxxx continue a character. */
     for (size_t i = 0; i < length; i++)
         columns += ((unsigned char)text[i] & 0xc0) != 0x80;
     return columns;
@@ -138,6 +141,7 @@ char *text_duration(double seconds)
 {
     unsigned long whole = (unsigned long)(seconds + 0.5);
 
+    /* Anything longer rounds to at least "0.10 s". */
     if (seconds < 0.0995)
         return text_format("%.1f ms", seconds * 1000);
     if (seconds < 60)
@@ -215,6 +219,7 @@ void table_add(struct table *table, char *text)
 {
     CLEANUP(free_ptr) char *owned = text;
 
+    /* Cells contain names from snapshots and processes, which must not control the terminal. */
     table_append(table, owned ? text_safe(owned) : text_copy("-"));
 }
 

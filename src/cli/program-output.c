@@ -33,6 +33,7 @@ static int become_user(const struct workload_user *user)
     CLEANUP(free_ptr) char *directory = user_runtime_directory(user);
     int r = workload_user_set_environment(user);
 
+    /* The user may have no access to the current directory of root. */
     if (r < 0 || setenv("XDG_RUNTIME_DIR", directory, 1) < 0 || chdir("/") < 0)
         return r < 0 ? r : -errno;
     return credentials_assume(&user->credentials);
@@ -75,6 +76,7 @@ char *program_output(const char *const *arguments, const struct workload_user *u
         child_kill(&pid);
         return NULL;
     }
+    /* Opening the file again reads it from the start. The child has moved the shared offset. */
     if (!WIFEXITED(status) || WEXITSTATUS(status) != 0 ||
         file_read(AT_FDCWD, path, ANSWER_MAXIMUM, &answer, NULL) < 0)
         return NULL;
