@@ -72,6 +72,8 @@ static bool disk_keeps_up(struct direct_reader *reader, size_t length)
     uint_least64_t now = clock_now_usec(), begun = 0;
     uint64_t bytes = atomic_fetch_add(&reader->bytes, length);
 
+    /* Threads share the reader. The first read sets the start time, and all others get it in
+     * `begun`. */
     if (!atomic_compare_exchange_strong(&reader->begun_usec, &begun, now) &&
         now > begun + TRIAL_USEC + bytes / SLOW_BYTES_PER_USEC)
         atomic_store(&reader->slow, true);

@@ -156,6 +156,7 @@ static int read_files(struct manifest *manifest, struct error *error)
 
     if (!json_is_array(files))
         return report_invalid(error, "it has no list of files");
+    /* calloc(0) may return NULL, which would look like a failure. */
     manifest->files = calloc(count ? count : 1, sizeof *manifest->files);
     if (!manifest->files)
         return error_set(error, "out-of-memory", ENOMEM, "Too many files in a manifest");
@@ -171,6 +172,7 @@ static int read_files(struct manifest *manifest, struct error *error)
     if (total != manifest->bytes)
         return report_invalid(error, "its files have %llu bytes, not %llu",
                               (unsigned long long)total, (unsigned long long)manifest->bytes);
+    /* manifest_find() searches by bisection, and check_paths() expects duplicates side by side. */
     qsort(manifest->files, count, sizeof *manifest->files, compare_manifest_files);
     return 0;
 }
@@ -282,6 +284,7 @@ static int read_bulk(struct manifest *manifest, struct error *error)
 
 static int read_members(struct manifest *manifest, struct error *error)
 {
+    /* The format comes first: a newer snapshot must be reported as too new, not as invalid. */
     int r = check_format(manifest->json, error);
 
     if (r < 0)
@@ -311,6 +314,7 @@ int manifest_parse(const char *data, size_t length, struct manifest **ret_manife
     if (r < 0)
         return r;
     manifest = allocate(sizeof *manifest);
+    /* Parsers disagree on which duplicate counts, so other tools could see another manifest. */
     manifest->json = json_loadb(data, length, JSON_REJECT_DUPLICATES, &problem);
     if (!json_is_object(manifest->json))
         r = report_invalid(error, "line %d: %s", problem.line,
@@ -367,6 +371,8 @@ int manifest_check(const char *data, size_t length, const char *sum, size_t sum_
 
     if (!expected)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for a checksum");
+    /* The checksum comes first, so that a flipped bit is reported as damage and not as a newer
+     * format. */
     if (sum_length != strlen(expected) || memcmp(sum, expected, sum_length) != 0) {
         (void)error_set(error, "snapshot-damaged", 0, "'%s' does not match '%s'", SNAPSHOT_MANIFEST,
                         SNAPSHOT_MANIFEST_SUM);

@@ -29,6 +29,7 @@ enum {
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)
 {
+    /* The change time is included because, unlike the modification time, no process can set it. */
     return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
            a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec &&
            a->st_ctim.tv_sec == b->st_ctim.tv_sec && a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
@@ -36,6 +37,7 @@ static bool is_unchanged(const struct stat *a, const struct stat *b)
 
 static int check_entry(const struct tree_entry *entry, dev_t device, struct error *error)
 {
+    /* The manifest is JSON, so a name must be UTF-8. json_string() fails for any other. */
     json_t *name = json_string(entry->path);
     bool reserved = text_equal(entry->path, SNAPSHOT_MANIFEST) ||
                     text_equal(entry->path, SNAPSHOT_MANIFEST_SUM);
@@ -91,6 +93,7 @@ static void add_sealed_file(struct seal *seal, const struct seal *old, struct tr
     seal->bytes += (uint64_t)entry->stat.st_size;
     if (old->count)
         before = bsearch(file, old->files, old->count, sizeof *file, compare_sealed);
+    /* A snapshot can be sealed more than once. Files that have not changed are not read again. */
     if (before && before->sealed && is_unchanged(&before->stat, &file->stat)) {
         file->digest = before->digest;
         file->sealed = true;
@@ -308,6 +311,7 @@ int seal_update(struct seal *seal, int directory, unsigned threads, const struct
 
 int seal_sync_directories(const struct seal *seal, int directory, struct error *error)
 {
+    /* fsync(2) of a file does not make its name durable. That needs fsync(2) of its directory. */
     for (size_t i = seal->directory_count; i > 0; i--) {
         int r = sync_path(directory, seal->directories[i - 1], O_DIRECTORY, error);
 
@@ -328,6 +332,7 @@ json_t *seal_files_json(const struct seal *seal)
             json_pack("{s:s, s:I}", "path", file->path, "bytes", (json_int_t)file->stat.st_size);
 
         digest_to_hex(&file->digest, sum);
+        /* The index has a checksum for each extent of a shard, so the file needs none. */
         if (!bulk_writer_has_shard(seal->bulk, file->path))
             (void)json_object_set_new(entry, "sum", json_string(sum));
         (void)json_array_append_new(files, entry);

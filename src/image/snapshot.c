@@ -71,6 +71,8 @@ int snapshot_open_directory(int fd, const char *id, const char *version,
         snapshot_free(snapshot);
         return r;
     }
+    /* A snapshot may have been moved or copied, so its name in the store overrides the
+     * manifest's. */
     snapshot->id = text_copy(id ? id : snapshot->manifest->id);
     snapshot->version = text_copy(version ? version : snapshot->manifest->version);
     *ret_snapshot = snapshot;
@@ -84,6 +86,8 @@ int snapshot_open_path(const char *path, struct snapshot **ret_snapshot, struct 
     if (fd < 0)
         return error_set(error, errno == ENOENT ? "snapshot-missing" : "snapshot-read", errno,
                          "Can't open '%s'", path);
+    /* The lock keeps the snapshot from being deleted. Not all file systems have locks, so it is
+     * optional. */
     (void)snapshot_lock(fd, LOCK_SH | LOCK_NB);
     return snapshot_open_directory(fd, NULL, NULL, ret_snapshot, error);
 }
@@ -153,8 +157,11 @@ int snapshot_open_file(const struct snapshot *snapshot, const char *path)
     CLEANUP(close_fd) int fd = -1;
     struct stat st;
 
+    /* A file that the manifest does not list is never verified. */
     if (!manifest_find(snapshot->manifest, path))
         return -ENOENT;
+    /* Other users may have put a FIFO or a terminal there. Opening it must not block or have
+     * effects. */
     fd = file_open_beneath(snapshot_directory(snapshot), path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
     if (fd < 0)
         return fd;

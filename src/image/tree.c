@@ -68,6 +68,8 @@ static int read_entry(int directory, const char *prefix, const char *name, unsig
         r = add_tree_entry(tree, path, &st);
     if (r < 0) {
         free(path);
+        /* ENOENT: the file was removed after it was listed, as happens while a snapshot is
+         * written. */
         return r == -ENOENT ? 0 : r;
     }
     if (!S_ISDIR(st.st_mode) || st.st_dev != device)
@@ -94,6 +96,8 @@ static int read_directory(int fd, const char *prefix, unsigned depth, dev_t devi
     for (;;) {
         int r;
 
+        /* readdir(3) returns NULL both at the end and for an error. Only errno distinguishes
+         * them. */
         errno = 0;
         entry = readdir(stream);
         if (!entry)
@@ -108,6 +112,7 @@ static int read_directory(int fd, const char *prefix, unsigned depth, dev_t devi
 
 int tree_read(int directory, struct tree *ret_tree, struct error *error)
 {
+    /* Not dup(2): the copy would share its position in the directory with the caller. */
     int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct tree tree = TREE_INIT;
     struct stat st;

@@ -85,6 +85,8 @@ static int run_writeback(int socket, void *context)
     int directory = *(const int *)context;
     size_t count = 0;
 
+    /* Inherited descriptors would keep locks, pipes and device memory alive as long as this
+     * process. */
     fd_close_others(0, (const int[]){socket, directory}, 2);
     for (unsigned starved = 0;;) {
         bool complete = fd_wait(socket, POLLIN, 0) != -ETIMEDOUT;
@@ -113,6 +115,8 @@ struct leaf writeback_start(int directory)
     struct leaf leaf = LEAF_INIT;
     struct statfs fs;
 
+    /* A tmpfs has no disk to write to. A failure to start only costs time: sealing syncs all
+     * files. */
     if (fstatfs(directory, &fs) == 0 && fs.f_type != TMPFS_MAGIC)
         (void)leaf_start(run_writeback, &directory, LEAF_DIES_WITH_PARENT, &leaf, NULL);
     return leaf;
