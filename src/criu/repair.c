@@ -202,6 +202,8 @@ static bool is_in_criu_code(const struct undo_log *log, pid_t thread)
 {
     struct user_regs_struct registers;
 
+    /* The log lists the mappings that CRIU has added to the process. A thread whose instruction
+     * pointer is in one of them has not returned to its own code. */
     if (ptrace(PTRACE_GETREGS, thread, NULL, &registers) < 0)
         return false;
     for (uint32_t i = 0; i < log->mapping_count; i++) {

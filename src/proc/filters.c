@@ -120,6 +120,8 @@ int filter_list_read(pid_t pid, struct filter_list *ret, struct error *error)
     int signal = 0, r = stop_process(pid, &signal);
 
     if (r == 0) {
+        /* /proc does not show the filters. The kernel gives them only to the tracer of a stopped
+         * process (PTRACE_SECCOMP_GET_FILTER). */
         r = read_filters(pid, &list);
         (void)ptrace(PTRACE_DETACH, pid, NULL, (void *)(intptr_t)signal);
     }

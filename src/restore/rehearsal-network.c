@@ -231,8 +231,12 @@ int rehearsal_read_network(int process, struct rehearsal_network **ret_network, 
 int rehearsal_enter_network(struct rehearsal_network *network, struct error *error)
 {
     CLEANUP(close_fd) int socket_fd = -1;
+    /* In a namespace of its own, the copy can use the addresses and ports of the source, and none
+     * of its packets reaches a real peer. */
     int r = unshare(CLONE_NEWNET) < 0 ? -errno : 0;
 
+    /* A netlink socket configures the namespace in which it was created, so it is opened only
+     * now. */
     if (r == 0)
         socket_fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
     if (r == 0)

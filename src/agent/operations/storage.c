@@ -209,6 +209,8 @@ void operation_close_store(struct operation *operation)
     free(STEAL_PTR(operation->store_path));
     if (!operation->claim)
         return;
+    /* The mount would end with this process's namespace, but its directory would stay on the node.
+     * MNT_DETACH also works while a file of the volume is still open. */
     (void)umount2(operation->claim, MNT_DETACH);
     (void)rmdir(operation->claim);
     free(STEAL_PTR(operation->claim));
