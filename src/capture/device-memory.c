@@ -84,7 +84,7 @@ int capture_device_memory_start(struct capture *capture, struct error *error)
         source->inner = capture_source_inner_pid(&capture->source, process);
         memory->pids[memory->count] = process->pid;
         /* This process keeps a copy of it, so the memory exists even if the other one is killed. */
-        r = cuda_group_handed_over(group, i, &source->vault, error);
+        r = cuda_group_get_memory_fd(group, i, &source->vault, error);
         memory->count += r == 0;
     }
     if (r == 0)

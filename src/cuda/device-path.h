@@ -62,18 +62,18 @@ struct device_path_ops {
 
     /* Optional, for paths whose memory leaves the process already with `quiesce`: returns a
      * descriptor of it for the process that copies it (gpumem/save.h). The caller closes it. */
-    int (*handed_over)(pid_t pid, int *ret_fd, struct error *error);
+    int (*get_memory_fd)(pid_t pid, int *ret_fd, struct error *error);
 
-    /* With `handed_over`: the copying process has the descriptor, so the process may close its
+    /* With `get_memory_fd`: the copying process has the descriptor, so the process may close its
      * own. */
-    int (*received)(pid_t pid, struct error *error);
+    int (*confirm_receipt)(pid_t pid, struct error *error);
 
-    /* With `handed_over` or `saves_to_sink`: tells this leaf of a process that another leaf has
-     * quiesced, and that it may have to bring back. `fd`: the descriptor of the memory (-1: not
-     * handed over yet), or of the sink; it stays the caller's. */
+    /* With `get_memory_fd` or `saves_to_sink`: registers a process that another leaf has quiesced,
+     * and that this one may have to recover. `fd`: the descriptor of the memory (-1: not handed
+     * over yet), or of the sink; it stays the caller's. */
     void (*track_process)(pid_t pid, int fd);
 
-    /* With `handed_over`: brings back the tracked processes, as soon as possible. Called when the
+    /* With `get_memory_fd`: recovers the tracked processes, as soon as possible. Called when the
      * leaf that has quiesced them is gone. */
     void (*recover_all)(void);
 
@@ -85,7 +85,7 @@ struct device_path_ops {
      * this path; -1: none. */
     int (*save)(const struct device_group *group, int sink, struct error *error);
 
-    /* Releases what was kept to bring the processes back. Called when they have ended. */
+    /* Releases what was kept to recover the processes. Called when they have ended. */
     int (*release)(const struct device_group *group, struct error *error);
 
     /* Moves device memory back, to the GPUs in `map`. `source`: like `sink`. The processes are
@@ -106,7 +106,7 @@ struct device_path_ops {
     int (*check)(const struct cuda_driver *driver, struct error *error);
     void (*warm_up)(void);
 
-    /* Another leaf can bring a process back with the files that `save` has written to the sink. */
+    /* Another leaf can recover a process with the files that `save` has written to the sink. */
     bool saves_to_sink;
 
     /* One leaf serves all GPUs. */
@@ -114,7 +114,7 @@ struct device_path_ops {
 
     /* `resume` and `abort` need threads of the process. While it is stopped they fail with the
      * error "process-stopped", and `abort` is repeated when CRIU has let the threads run. */
-    bool returns_late;
+    bool resume_needs_threads;
 };
 
 /* Returns a path by its number, or NULL behind the last. Paths that were added later are

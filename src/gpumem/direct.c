@@ -332,7 +332,7 @@ static int direct_load(const struct device_group *group, int source,
     return device_path_staged.load(group, source, map, error);
 }
 
-static int direct_handed_over(pid_t pid, int *ret_vault, struct error *error)
+static int direct_get_memory_fd(pid_t pid, int *ret_vault, struct error *error)
 {
     const struct kept_vault *memory = vault_find(pid);
 
@@ -344,7 +344,7 @@ static int direct_handed_over(pid_t pid, int *ret_vault, struct error *error)
                           : 0;
 }
 
-static int direct_received(pid_t pid, struct error *error)
+static int direct_confirm_receipt(pid_t pid, struct error *error)
 {
     return call_service(pid, GPUMEM_CONFIRM, 0, -1, NULL, error);
 }
@@ -424,8 +424,8 @@ void device_path_use_direct(void)
         .inspect = direct_inspect,
         .admit_calls = direct_admit_calls,
         .quiesce = direct_quiesce,
-        .handed_over = direct_handed_over,
-        .received = direct_received,
+        .get_memory_fd = direct_get_memory_fd,
+        .confirm_receipt = direct_confirm_receipt,
         .track_process = direct_track_process,
         .recover_all = direct_recover_all,
         .hand_back = direct_hand_back,
@@ -434,7 +434,7 @@ void device_path_use_direct(void)
         .load = direct_load,
         .resume = direct_resume,
         .abort = direct_abort,
-        .returns_late = true,
+        .resume_needs_threads = true,
     };
     static bool added;
 

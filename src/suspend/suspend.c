@@ -136,7 +136,7 @@ static int start_device_copy(struct suspend *suspend, struct error *error)
         if (!uses_direct_path(&group->processes[i]))
             continue;
         source->inner = group->processes[i].pid;
-        r = cuda_group_handed_over(group, i, &source->vault, error);
+        r = cuda_group_get_memory_fd(group, i, &source->vault, error);
         suspend->count += r == 0;
     }
     return r < 0 || suspend->count == 0

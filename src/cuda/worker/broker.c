@@ -282,13 +282,13 @@ static int step_for_processes(struct broker *broker, const struct worker_request
     case STEP_INSPECT:
         return device_leaves_inspect(&broker->leaves, request->processes, request->count, answer,
                                      error);
-    case STEP_HANDED_OVER:
+    case STEP_GET_MEMORY_FD:
         broker->copied_from = true;
         r = device_leaves_do(&broker->leaves, request, 0, answer, error);
         if (r == 0)
             quiesced_keep_memory(broker, request->processes[0].pid, answer->fd);
         return r < 0 ? r : keeper_add(broker, &request->processes[0], answer->fd, error);
-    case STEP_RECEIVED:
+    case STEP_CONFIRM_RECEIPT:
         return device_leaves_do(&broker->leaves, request, 0, NULL, error);
     case STEP_HAND_BACK:
         r = device_leaves_do(&broker->leaves, request, 0, NULL, error);

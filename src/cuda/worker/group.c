@@ -397,9 +397,10 @@ int cuda_group_quiesce(struct cuda_group *group, unsigned timeout_msec, struct e
     return r;
 }
 
-int cuda_group_handed_over(struct cuda_group *group, size_t index, int *ret_fd, struct error *error)
+int cuda_group_get_memory_fd(struct cuda_group *group, size_t index, int *ret_fd,
+                             struct error *error)
 {
-    const struct worker_request request = {.step = STEP_HANDED_OVER,
+    const struct worker_request request = {.step = STEP_GET_MEMORY_FD,
                                            .processes = &group->processes[index],
                                            .count = 1,
                                            .directory = -1};
@@ -413,7 +414,7 @@ int cuda_group_handed_over(struct cuda_group *group, size_t index, int *ret_fd, 
     fd = answer.fd;
     /* CRIU can't save the descriptor that the process still has. It closes it when this one is
      * safe. */
-    received.step = STEP_RECEIVED;
+    received.step = STEP_CONFIRM_RECEIPT;
     r = broker_call(group->broker, &received, &answer, error);
     if (r == 0)
         *ret_fd = steal_fd(&fd);

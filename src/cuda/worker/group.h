@@ -73,8 +73,8 @@ int cuda_group_quiesce(struct cuda_group *group, unsigned timeout_msec, struct e
 
 /* Returns a descriptor of the memory that a quiesced process has already handed over, if its path
  * does that (device-path.h). The caller copies the memory and closes the descriptor. */
-int cuda_group_handed_over(struct cuda_group *group, size_t index, int *ret_fd,
-                           struct error *error);
+int cuda_group_get_memory_fd(struct cuda_group *group, size_t index, int *ret_fd,
+                             struct error *error);
 
 /* Gives memory to a process whose own was released. It gets the memory when it continues. `fd`
  * stays the caller's. */

@@ -148,10 +148,10 @@ static int request_do(struct cuda_driver *driver, const struct worker_request *r
         return processes_admit_calls(path, &group, answer, error);
     case STEP_QUIESCE:
         return path->quiesce(&group, request->timeout_msec, error);
-    case STEP_HANDED_OVER:
-        return path->handed_over(request->processes[0].pid, &answer->fd, error);
-    case STEP_RECEIVED:
-        return path->received(request->processes[0].pid, error);
+    case STEP_GET_MEMORY_FD:
+        return path->get_memory_fd(request->processes[0].pid, &answer->fd, error);
+    case STEP_CONFIRM_RECEIPT:
+        return path->confirm_receipt(request->processes[0].pid, error);
     case STEP_HAND_BACK:
         return path->hand_back(request->processes[0].pid, request->directory, error);
     case STEP_SAVE:

@@ -13,9 +13,9 @@ enum worker_step {
     STEP_STATES,      /* the answer has the driver's state instead of the thread */
     STEP_ADMIT_CALLS, /* request and answer have `values` (device-path.h) instead of the thread */
     STEP_QUIESCE,
-    STEP_HANDED_OVER, /* for one process: the answer has the descriptor of its memory */
-    STEP_RECEIVED,    /* the owner has received that descriptor */
-    STEP_HAND_BACK,   /* for one process: `directory` is a descriptor of memory */
+    STEP_GET_MEMORY_FD,   /* for one process: the answer has the descriptor of its memory */
+    STEP_CONFIRM_RECEIPT, /* the owner has received that descriptor */
+    STEP_HAND_BACK,       /* for one process: `directory` is a descriptor of memory */
     STEP_SAVE,
     STEP_LOAD,
     STEP_RESUME,

@@ -156,7 +156,7 @@ static int task_answer(struct broker *broker, int pidfd, struct broker_reply *re
 /* CRIU has stopped the task. Paths that need its threads to return its memory do that later. */
 static int ignore_stop(const struct cuda_process *task, int result, struct error *error)
 {
-    if (result == 0 || !device_path_at(task->path)->returns_late ||
+    if (result == 0 || !device_path_at(task->path)->resume_needs_threads ||
         !error_is(error, "process-stopped"))
         return result;
     error_done(error);
@@ -226,7 +226,7 @@ static int tasks_return(struct broker *broker, const struct worker_request *requ
     /* The memory of these has stayed on the GPU, so they don't compete for room there. The driver
      * loads their state at the same time. After an error, the loop below finds what is left. */
     for (size_t i = 0; i < request->count; i++) {
-        if (device_path_at(request->processes[i].path)->returns_late)
+        if (device_path_at(request->processes[i].path)->resume_needs_threads)
             late[load.count++] = request->processes[i];
     }
     if (load.count > 1 && plugin_session_all_moved(&broker->plugin_session))
@@ -238,7 +238,7 @@ static int tasks_return(struct broker *broker, const struct worker_request *requ
 
         /* Some paths need threads of the process to return its memory. Those processes stay in the
          * list until CRIU has let them run. */
-        if (r == 0 && !device_path_at(task->path)->returns_late)
+        if (r == 0 && !device_path_at(task->path)->resume_needs_threads)
             quiesced_remove(broker, task->pid);
         if (r < 0 && first == 0) {
             first = r;
