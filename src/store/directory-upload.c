@@ -150,7 +150,7 @@ int directory_begin(struct store *store, const char *id, const char *version,
                                         .id = text_copy(id)};
     r = open_store_root(upload, store->name, error);
     if (r < 0) {
-        directory_abort(&upload->upload);
+        directory_free_upload(&upload->upload);
         return r;
     }
     r = -ENOENT;
@@ -159,7 +159,7 @@ int directory_begin(struct store *store, const char *id, const char *version,
     if (r < 0) {
         CLEANUP(free_ptr) char *name = text_format("%s/%s/versions", store->name, id);
 
-        directory_abort(&upload->upload);
+        directory_free_upload(&upload->upload);
         if (r == -EEXIST)
             return error_set(error, "snapshot-exists", 0, "The snapshot '%s@%s' already exists", id,
                              version);
@@ -274,7 +274,7 @@ static void remove_staging(const struct directory_upload *upload)
         (void)unlinkat(upload->root, upload->id, AT_REMOVEDIR);
 }
 
-void directory_abort(struct store_upload *base)
+void directory_free_upload(struct store_upload *base)
 {
     struct directory_upload *upload = (struct directory_upload *)base;
 

@@ -37,7 +37,7 @@ int directory_begin(struct store *store, const char *id, const char *version,
                     struct store_upload **ret_upload, struct error *error);
 int directory_commit(struct store_upload *upload, const struct seal *seal, const char *manifest,
                      const char *sum, struct error *error);
-void directory_abort(struct store_upload *upload);
+void directory_free_upload(struct store_upload *upload);
 
 int directory_remove(struct store *store, const char *id, const char *version, struct error *error);
 int directory_collect(struct store *store, const char *id, bool dry_run, struct gc_result *result,

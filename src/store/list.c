@@ -33,7 +33,7 @@ int store_page_add(struct store_page *page, const char *id, const char *version)
     if (ARRAY_GROW(page->names, page->count) < 0)
         return -ENOMEM;
     page->names[page->count++] =
-        (struct store_name){.id = text_copy(id), .version = text_copy(version)};
+        (struct snapshot_name){.id = text_copy(id), .version = text_copy(version)};
     return 0;
 }
 
@@ -57,7 +57,7 @@ int store_missing(const struct store *store, const char *id, const char *version
 
 static int compare_versions(const void *a, const void *b)
 {
-    const struct store_name *left = a, *right = b;
+    const struct snapshot_name *left = a, *right = b;
     int order = strcmp(left->id, right->id);
 
     if (order)
@@ -182,7 +182,7 @@ static int describe_entry(struct store *store, struct snapshot_entry *entry, str
 }
 
 /* Adds a version to the list, unless it was deleted in the meantime. */
-static int list_version(struct store *store, const struct store_name *name,
+static int list_version(struct store *store, const struct snapshot_name *name,
                         struct snapshot_list *list)
 {
     struct snapshot_entry entry = {.id = text_copy(name->id), .version = text_copy(name->version)};

@@ -40,14 +40,14 @@ struct store;
  * the number of parts (S3: 10 000) has to join several. */
 enum { STORE_PART_BYTES = 64 << 20 };
 
-struct store_name {
+struct snapshot_name {
     char *id;
     char *version;
 };
 
 /* The result of `list`. */
 struct store_page {
-    struct store_name *names;
+    struct snapshot_name *names;
     size_t count;
     char *next; /* pass this as `after` to get the next page; NULL: this is the last page */
 };
@@ -121,7 +121,7 @@ struct store_ops {
                   const char *sum, struct error *error);
 
     /* Frees the upload, and removes its files unless it was committed. */
-    void (*abort)(struct store_upload *upload);
+    void (*free_upload)(struct store_upload *upload);
 
     /* Removes a version, which may be damaged. It disappears in one step, before its files are
      * removed, or else is damaged until then. Returns 0 or STORE_FREED_LATER. "snapshot-busy": a

@@ -294,7 +294,7 @@ void snapshot_writer_free(struct snapshot_writer *writer)
     else
         staging_withdraw(&writer->staging);
     if (writer->upload)
-        writer->store->ops->abort(writer->upload);
+        writer->store->ops->free_upload(writer->upload);
     free(writer->id);
     free(writer->path);
     free(writer);

@@ -280,7 +280,7 @@ static int memory_commit(struct store_upload *base, const struct seal *seal, con
     return 0;
 }
 
-static void memory_abort(struct store_upload *base)
+static void memory_free_upload(struct store_upload *base)
 {
     struct memory_upload *upload = (struct memory_upload *)base;
 
@@ -346,7 +346,7 @@ static const struct store_ops memory_ops = {
     .begin = memory_begin,
     .put = memory_put,
     .commit = memory_commit,
-    .abort = memory_abort,
+    .free_upload = memory_free_upload,
     .remove = memory_remove,
     .collect = memory_collect,
     .free = memory_free,
