@@ -87,12 +87,12 @@ static bool has_links(const json_t *names)
     return false;
 }
 
-int restore_link_sockets(const struct restore *restore, pid_t inside,
+int restore_link_sockets(const struct restore *restore, pid_t namespace_pid,
                          const struct credentials *creator, struct error *error)
 {
     const json_t *names = json_object_get(snapshot_manifest(restore->snapshot), "names");
     CLEANUP(free_ptr)
-    char *path = inside ? text_format("/proc/%d/root", (int)inside) : text_copy("/");
+    char *path = namespace_pid ? text_format("/proc/%d/root", (int)namespace_pid) : text_copy("/");
     CLEANUP(close_fd) int root = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     struct link_job job = {.names = names, .root = root, .creator = creator};
 

@@ -12,7 +12,7 @@ int restore_missing_files(struct restore *restore, int root,
 /* Removes the created files after a failure. */
 void restore_remove_files(const struct restore *restore, int root);
 
-/* Restores the other names of unix sockets, once the processes exist and before they run. `inside`
- * is a process with their view of the file system; 0 means ours. */
-int restore_link_sockets(const struct restore *restore, pid_t inside,
+/* Restores the other names of unix sockets, once the processes exist and before they run.
+ * `namespace_pid` is a process with their view of the file system; 0 means ours. */
+int restore_link_sockets(const struct restore *restore, pid_t namespace_pid,
                          const struct credentials *creator, struct error *error);

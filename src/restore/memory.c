@@ -41,7 +41,7 @@ int restore_reserve_memory(struct restore *restore, struct error *error)
     return r < 0 ? r : criu_images_reserve(restore->images, &blocks, error);
 }
 
-int restore_load_memory(struct restore *restore, pid_t inside, struct error *error)
+int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     CLEANUP(free_ptr) struct memory_process *processes = NULL;
@@ -58,14 +58,14 @@ int restore_load_memory(struct restore *restore, pid_t inside, struct error *err
     r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)
         return r;
-    r = process_tree_read(inside ? inside : restore->plan.root, &tree, error);
+    r = process_tree_read(namespace_pid ? namespace_pid : restore->plan.root, &tree, error);
     if (r < 0)
         return r;
     processes = allocate((tree.count + 1) * sizeof *processes);
     for (size_t i = 0; i < tree.count; i++)
         processes[load.count++] = (struct memory_process){
             .pid = tree.processes[i].pid,
-            .inner = inside ? tree.processes[i].inner_pid : tree.processes[i].pid,
+            .inner = namespace_pid ? tree.processes[i].inner_pid : tree.processes[i].pid,
             .start_time = tree.processes[i].start_time};
     bulk_map_shards(bulk);
     load.bulk = bulk;

@@ -63,30 +63,30 @@ static unsigned terminal_number_of_key(const char *key)
     return number < 0 ? 0 : (unsigned)number;
 }
 
-static int read_stand_ins(const json_t *list, struct restore_plan *plan)
+static int read_replacements(const json_t *list, struct restore_plan *plan)
 {
     size_t count = json_array_size(list);
 
     if (count > MANIFEST_OUTSIDE_MAXIMUM)
         return -EINVAL;
-    plan->stand_ins = allocate((count + 1) * sizeof *plan->stand_ins);
+    plan->replacements = allocate((count + 1) * sizeof *plan->replacements);
     for (size_t i = 0; i < count; i++) {
         const json_t *entry = json_array_get(list, i);
-        struct stand_in *stand_in = &plan->stand_ins[i];
+        struct replacement *replacement = &plan->replacements[i];
 
-        stand_in->key = json_string_value(json_object_get(entry, "key"));
-        stand_in->terminal =
+        replacement->key = json_string_value(json_object_get(entry, "key"));
+        replacement->terminal =
             text_equal(json_string_value(json_object_get(entry, "kind")), "terminal");
-        stand_in->writes = json_is_true(json_object_get(entry, "writes"));
-        stand_in->stdio = stdio_number(json_object_get(entry, "stdio"));
-        if (!stand_in->key || strlen(stand_in->key) > 128)
+        replacement->writes = json_is_true(json_object_get(entry, "writes"));
+        replacement->stdio = stdio_number(json_object_get(entry, "stdio"));
+        if (!replacement->key || strlen(replacement->key) > 128)
             return -EINVAL;
-        if (stand_in->terminal && !plan->needs_terminal)
-            plan->terminal = terminal_number_of_key(stand_in->key);
-        plan->needs_terminal |= stand_in->terminal;
-        plan->needs_pipe |= !stand_in->terminal && stand_in->writes;
+        if (replacement->terminal && !plan->needs_terminal)
+            plan->terminal = terminal_number_of_key(replacement->key);
+        plan->needs_terminal |= replacement->terminal;
+        plan->needs_pipe |= !replacement->terminal && replacement->writes;
     }
-    plan->stand_in_count = count;
+    plan->replacement_count = count;
     return 0;
 }
 
@@ -139,7 +139,7 @@ int restore_plan_read(const json_t *manifest, struct restore_plan *ret_plan, str
     if (stdio)
         (void)stdio_parse(stdio, &plan.stdio);
     if (read_pids(json_object_get(workload, "processes"), &plan.pids, &plan.pid_count) < 0 ||
-        read_stand_ins(json_object_get(workload, "outside"), &plan) < 0)
+        read_replacements(json_object_get(workload, "outside"), &plan) < 0)
         r = invalid_manifest(error, "list of processes");
     if (r < 0)
         restore_plan_done(&plan);
@@ -151,6 +151,6 @@ int restore_plan_read(const json_t *manifest, struct restore_plan *ret_plan, str
 void restore_plan_done(struct restore_plan *plan)
 {
     free(plan->pids);
-    free(plan->stand_ins);
+    free(plan->replacements);
     *plan = (struct restore_plan){0};
 }

@@ -275,7 +275,7 @@ static int restore_processes(struct workload_restore *restore, struct criu_sessi
 {
     const struct restore_request *request = restore->request;
     enum tcp_policy tcp = request->tcp_given ? request->tcp : restore->common.plan.tcp;
-    pid_t inside = restore->mode == WORKLOAD_OWN_PIDS ? restore->supervisor.pid : 0;
+    pid_t namespace_pid = restore->mode == WORKLOAD_OWN_PIDS ? restore->supervisor.pid : 0;
     int r = restore_request_processes(&restore->common, session, tcp, error);
 
     if (r < 0)
@@ -283,7 +283,7 @@ static int restore_processes(struct workload_restore *restore, struct criu_sessi
     r = criu_session_reach(session, CRIU_STOP_RESTORED, NULL, error);
     if (r < 0)
         return r;
-    r = restore_complete_stopped_processes(&restore->common, inside, NULL, error);
+    r = restore_complete_stopped_processes(&restore->common, namespace_pid, NULL, error);
     if (r < 0 || request->rehearsal)
         return r;
     return criu_session_reach(session, CRIU_STOP_DONE, ret_root, error);

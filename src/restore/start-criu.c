@@ -13,18 +13,18 @@
 
 /* Returns the descriptors that replace the external files, in the order of the plan. CRIU's request
  * has the keys in the same order. */
-static int *open_stand_ins(const struct restore_plan *plan, const struct supervisor_stdio *stdio,
-                           int null)
+static int *open_replacements(const struct restore_plan *plan, const struct supervisor_stdio *stdio,
+                              int null)
 {
-    int *fds = allocate((plan->stand_in_count + 1) * sizeof *fds);
+    int *fds = allocate((plan->replacement_count + 1) * sizeof *fds);
 
-    for (size_t i = 0; i < plan->stand_in_count; i++) {
-        const struct stand_in *stand_in = &plan->stand_ins[i];
+    for (size_t i = 0; i < plan->replacement_count; i++) {
+        const struct replacement *replacement = &plan->replacements[i];
 
-        if (stand_in->terminal)
+        if (replacement->terminal)
             fds[i] = stdio->terminal;
         else
-            fds[i] = stand_in->writes ? stdio->pipe : null;
+            fds[i] = replacement->writes ? stdio->pipe : null;
     }
     return fds;
 }
@@ -47,7 +47,7 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
     const struct workload_restore *restore = context;
     const struct restore *common = &restore->common;
     CLEANUP(close_fd) int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    CLEANUP(free_ptr) int *fds = open_stand_ins(&common->plan, stdio, null);
+    CLEANUP(free_ptr) int *fds = open_replacements(&common->plan, stdio, null);
     CLEANUP(free_ptr) char *inside = NULL;
     struct criu_launch launch = {
         .binary = common->criu.path,
@@ -59,7 +59,7 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
         .messages = -1,
         .personality = common->plan.personality,
         .inherited = fds,
-        .inherited_count = common->plan.stand_in_count,
+        .inherited_count = common->plan.replacement_count,
         .lock = common->lock,
         .least_pid = restore->mode == WORKLOAD_OWN_PIDS ? common->helpers_after : 0,
     };

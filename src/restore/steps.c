@@ -96,7 +96,7 @@ static int fix_timers(const struct restore *restore, struct error *error)
 /* Adapts the copy of CRIU's images before CRIU reads it: state that threads get at the end,
  * reserved address space, files that several processes share, and sessions of daemons
  * (criu/images/). */
-int restore_prepare_images(struct restore *restore, int users, struct error *error)
+int restore_prepare_images(struct restore *restore, int user_namespace, struct error *error)
 {
     const struct restore_options *options = restore->options;
     CLEANUP(free_ptr)
@@ -126,7 +126,7 @@ int restore_prepare_images(struct restore *restore, int users, struct error *err
         r = fix_timers(restore, error);
     if (r < 0)
         return r;
-    return logs_open(options->logs ? options->logs : options->state, label, users,
+    return logs_open(options->logs ? options->logs : options->state, label, user_namespace,
                      &restore->logs_path, &restore->logs, error);
 }
 
@@ -173,7 +173,7 @@ int restore_lock_images(struct restore *restore, struct error *error)
 int restore_request_processes(const struct restore *restore, struct criu_session *session,
                               enum tcp_policy tcp, struct error *error)
 {
-    size_t count = restore->plan.stand_in_count;
+    size_t count = restore->plan.replacement_count;
     CLEANUP(free_ptr) const char **keys = allocate((count + 1) * sizeof *keys);
     const struct criu_restore request = {
         .shell_job = restore->plan.shell_job,
@@ -184,7 +184,7 @@ int restore_request_processes(const struct restore *restore, struct criu_session
     };
 
     for (size_t i = 0; i < count; i++)
-        keys[i] = restore->plan.stand_ins[i].key;
+        keys[i] = restore->plan.replacements[i].key;
     return criu_session_restore(session, &request, error);
 }
 
@@ -201,7 +201,7 @@ static int finish_verification(struct restore *restore, struct error *error)
     return check_report(r, &report, error);
 }
 
-int restore_complete_stopped_processes(struct restore *restore, pid_t inside,
+int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_pid,
                                        const struct credentials *creator, struct error *error)
 {
     const json_t *manifest = snapshot_manifest(restore->snapshot);
@@ -220,23 +220,23 @@ int restore_complete_stopped_processes(struct restore *restore, pid_t inside,
     /* The sockets of all members have to exist first. Resets that were sent before that arrive
      * while the memory is loaded. */
     r = restore->group ? restore_group_wait(restore, error)
-                       : restore_accept_resets(restore, inside, error);
+                       : restore_accept_resets(restore, namespace_pid, error);
     if (r == 0)
-        r = restore_load_memory(restore, inside, error);
+        r = restore_load_memory(restore, namespace_pid, error);
     if (r == 0)
         r = restore_group_wait(restore, error); /* no member runs unless all have their memory */
     if (r == 0 && restore->group)
-        r = restore_accept_resets(restore, inside, error);
+        r = restore_accept_resets(restore, namespace_pid, error);
     if (r < 0)
         return r;
-    r = attributes_apply(json_object_get(manifest, "attributes"), inside, error);
+    r = attributes_apply(json_object_get(manifest, "attributes"), namespace_pid, error);
     if (r == 0)
-        r = socket_options_apply(json_object_get(manifest, "socket_options"), inside, creator,
-                                 error);
+        r = socket_options_apply(json_object_get(manifest, "socket_options"), namespace_pid,
+                                 creator, error);
     if (r == 0)
-        r = restore_link_sockets(restore, inside, creator, error);
+        r = restore_link_sockets(restore, namespace_pid, creator, error);
     if (r == 0)
-        r = restore_device_memory_find(restore, inside, error);
+        r = restore_device_memory_find(restore, namespace_pid, error);
     phases_next(&restore->phases, restore->gpus.group.count ? "cuda" : "resume");
     return r;
 }

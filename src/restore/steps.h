@@ -18,7 +18,7 @@
 enum { RESTORE_PROCESSES_MAXIMUM = 65536 };
 
 /* The replacement of an external file, whose other end was outside the source. */
-struct stand_in {
+struct replacement {
     const char *key; /* CRIU's key of the file, borrowed from the manifest */
     bool terminal;
     bool writes;
@@ -41,8 +41,8 @@ struct restore_plan {
     const json_t *command; /* borrowed */
     pid_t *pids;           /* pids of all processes */
     size_t pid_count;
-    struct stand_in *stand_ins;
-    size_t stand_in_count;
+    struct replacement *replacements;
+    size_t replacement_count;
     bool needs_terminal, needs_pipe;
     unsigned terminal; /* its number in the source */
 };
@@ -136,9 +136,9 @@ int restore_choose_gpus(const json_t *cuda, const char *wanted,
                         struct error *error);
 
 /* Opens the copy of CRIU's images, adapts it to this restore, and creates the directory where CRIU
- * works and logs. `users` is the user namespace in which CRIU will be root; -1: ours. Errors:
- * "snapshot-read", "user-mapping" and others. */
-int restore_prepare_images(struct restore *restore, int users, struct error *error);
+ * works and logs. `user_namespace` is the user namespace in which CRIU will be root; -1: ours.
+ * Errors: "snapshot-read", "user-mapping" and others. */
+int restore_prepare_images(struct restore *restore, int user_namespace, struct error *error);
 
 /* Starts the broker and opens the socket for CRIU's plugin, if GPU state has to be restored. */
 int restore_open_gpus(struct restore *restore, struct error *error);
@@ -154,21 +154,21 @@ int restore_request_processes(const struct restore *restore, struct criu_session
                               enum tcp_policy tcp, struct error *error);
 
 /* Copies the memory that was saved beside CRIU's images into the processes, which all exist and are
- * stopped (memory.c). `inside` is as below. Errors: those of memory_load(). */
-int restore_load_memory(struct restore *restore, pid_t inside, struct error *error);
+ * stopped (memory.c). `namespace_pid` is as below. Errors: those of memory_load(). */
+int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct error *error);
 
 /* Removes unused address space from the images before CRIU starts; it is reserved later
  * (criu/images/reserve.h). */
 int restore_reserve_memory(struct restore *restore, struct error *error);
 
-/* Lets the connections of the stopped processes end by a reset again (connections.c). `inside` is
- * as below. Errors: "system" and those of process_tree_read(). */
-int restore_accept_resets(const struct restore *restore, pid_t inside, struct error *error);
+/* Lets the connections of the stopped processes end by a reset again (connections.c).
+ * `namespace_pid` is as below. Errors: "system" and those of process_tree_read(). */
+int restore_accept_resets(const struct restore *restore, pid_t namespace_pid, struct error *error);
 
 /* Completes the stopped processes before they run: checksums, memory, attributes, sockets. Process
- * ids are those of the pid namespace of the process `inside`; 0 means ours. `creator` is the
+ * ids are those of the pid namespace of the process `namespace_pid`; 0 means ours. `creator` is the
  * process whose rights apply; NULL: ours. */
-int restore_complete_stopped_processes(struct restore *restore, pid_t inside,
+int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_pid,
                                        const struct credentials *creator, struct error *error);
 
 /* Call this after CRIU has ended with `result`. Returns `result`, or the error of the broker: CRIU

@@ -70,13 +70,13 @@ static int check_stdio(const struct container_restore *restore, struct error *er
 {
     struct stat st;
 
-    for (size_t i = 0; i < restore->common.plan.stand_in_count; i++) {
-        const struct stand_in *stand_in = &restore->common.plan.stand_ins[i];
-        CLEANUP(free_ptr) char *path = text_format("fd/%d", stand_in->stdio);
+    for (size_t i = 0; i < restore->common.plan.replacement_count; i++) {
+        const struct replacement *replacement = &restore->common.plan.replacements[i];
+        CLEANUP(free_ptr) char *path = text_format("fd/%d", replacement->stdio);
 
-        if (!stand_in->terminal)
+        if (!replacement->terminal)
             continue;
-        if (stand_in->stdio < 0 || fstatat(restore->target.process, path, &st, 0) < 0 ||
+        if (replacement->stdio < 0 || fstatat(restore->target.process, path, &st, 0) < 0 ||
             !S_ISCHR(st.st_mode) || !device_is_terminal(st.st_rdev))
             return error_set(error, "target-terminal", ENOTTY,
                              "The snapshot's processes had a terminal, but the target has none");

@@ -112,8 +112,8 @@ static json_t *criu_plan(const struct container_restore *restore, struct passed_
         restore->authority.module, "rights", rights, "images",
         pass_fd(passed, restore->common.images), "work", pass_fd(passed, restore->common.logs),
         "plugin", pass_fd(passed, restore->common.gpus.plugin), "users",
-        pass_fd(passed, restore->users), "inherited",
-        fd_list(passed, inherited, restore->common.plan.stand_in_count), "personality",
+        pass_fd(passed, restore->user_namespace), "inherited",
+        fd_list(passed, inherited, restore->common.plan.replacement_count), "personality",
         (int)restore->common.plan.personality, "least_pid", (int)restore->common.helpers_after);
 }
 

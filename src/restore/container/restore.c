@@ -243,14 +243,14 @@ static void detach_terminal(const struct container_restore *restore, int fd)
 
 /* Returns a replacement for an external file: the target's own standard input or output, or
  * /dev/null if it has none. */
-static int open_stand_in(const struct container_restore *restore, int process,
-                         const struct stand_in *stand_in)
+static int open_replacement(const struct container_restore *restore, int process,
+                            const struct replacement *replacement)
 {
-    int number = stand_in->stdio >= 0 ? stand_in->stdio : stand_in->writes ? 1 : 0;
+    int number = replacement->stdio >= 0 ? replacement->stdio : replacement->writes ? 1 : 0;
     int fd = (int)syscall(SYS_pidfd_getfd, process, number, 0);
 
     change_owner_of_pipe(restore, fd);
-    if (stand_in->terminal)
+    if (replacement->terminal)
         detach_terminal(restore, fd);
     return fd >= 0 ? fd : open("/dev/null", O_RDWR | O_CLOEXEC);
 }
@@ -262,17 +262,17 @@ static int start_helper(struct container_restore *restore, struct criu_session *
     const struct restore_plan *plan = &restore->common.plan;
     CLEANUP(close_fd)
     int process = (int)syscall(SYS_pidfd_open, restore->target.pid, 0);
-    CLEANUP(free_ptr) int *inherited = allocate((plan->stand_in_count + 1) * sizeof *inherited);
+    CLEANUP(free_ptr) int *inherited = allocate((plan->replacement_count + 1) * sizeof *inherited);
     struct criu_session_options session = {
         .work_directory = restore->common.logs,
         .timeout_seconds = restore->common.options->timeout_seconds,
     };
     int r;
 
-    for (size_t i = 0; i < plan->stand_in_count; i++)
-        inherited[i] = open_stand_in(restore, process, &plan->stand_ins[i]);
+    for (size_t i = 0; i < plan->replacement_count; i++)
+        inherited[i] = open_replacement(restore, process, &plan->replacements[i]);
     r = target_helper_start(restore, inherited, error);
-    for (size_t i = 0; i < plan->stand_in_count; i++)
+    for (size_t i = 0; i < plan->replacement_count; i++)
         close_fd(&inherited[i]);
     target_mounts_done(&restore->mounts);
     if (r < 0)
@@ -398,9 +398,10 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
      * rights on this machine. So the files that it reads and writes here must belong to that
      * root. */
     if (restore->target.own_user_ids)
-        r = namespace_open(restore->target.process, NAMESPACE_USER, &restore->users, error);
+        r = namespace_open(restore->target.process, NAMESPACE_USER, &restore->user_namespace,
+                           error);
     if (r == 0)
-        r = restore_prepare_images(common, restore->users, error);
+        r = restore_prepare_images(common, restore->user_namespace, error);
     if (r == 0)
         r = target_adapt_network(restore, error);
     if (r == 0 && !restore->request->rehearsal)
@@ -413,7 +414,7 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
         return r;
     /* Paths in malicious images could make CRIU create files among these, after they have been
      * checked. */
-    r = snapshot_protect_view(common->snapshot, restore->users);
+    r = snapshot_protect_view(common->snapshot, restore->user_namespace);
     if (r < 0)
         return error_set(error, "user-mapping", r, "Can't protect the snapshot from the target");
     return restore_open_gpus(common, error);
@@ -524,7 +525,7 @@ static void container_restore_done(struct container_restore *restore)
     leaf_done(&restore->stopper);
     container_view_done(&restore->target);
     authority_done(&restore->authority);
-    close_fd(&restore->users);
+    close_fd(&restore->user_namespace);
     close_fd(&restore->marker.directory);
     close_fd(&restore->criu_receiver);
     close_fd(&restore->criu_sender);
@@ -539,7 +540,7 @@ int container_restore_run(const struct container_restore_request *request,
                                         .request = request,
                                         .target = CONTAINER_VIEW_INIT,
                                         .authority = AUTHORITY_INIT,
-                                        .users = -1,
+                                        .user_namespace = -1,
                                         .port_keeper = LEAF_INIT,
                                         .stopper = LEAF_INIT,
                                         .launcher = LEAF_INIT,

@@ -48,7 +48,7 @@ struct container_restore {
     const struct container_restore_request *request;
     struct container_view target;
     struct authority authority; /* rights of the target */
-    int users;                  /* open user namespace of the target; -1: ours */
+    int user_namespace;         /* open user namespace of the target; -1: ours */
     struct leaf port_keeper;    /* process that keeps the ports that the restore needs */
     struct leaf stopper;        /* process that keeps the target's processes stopped */
     struct leaf launcher;       /* process that becomes the helper */
