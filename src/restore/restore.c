@@ -166,9 +166,10 @@ static void report_pipe(const struct workload_restore *restore)
 
 enum { NAME_TRIES = 40, NAME_PAUSE_MSEC = 50 };
 
-/* A workload continues under the name of its record, which is another one if a new workload has
- * taken its name since. It gets its name back if the new one no longer has a record, usually
- * because its start has failed. */
+/* Chooses the name of a restored workload, normally that of its source. If a new workload has taken
+ * that name, the record of the source was renamed, and the restore uses the new name of the record.
+ * If the original name is free again, usually because the new workload failed to start, the record
+ * is renamed back. */
 static char *choose_name(const struct workload_restore *restore,
                          const struct workload_origin *origin)
 {
@@ -202,7 +203,8 @@ static int claim_name(struct workload_restore *restore, struct error *error)
         error_done(error);
         r = workload_claim(state, restore->name, &origin, &restore->directory, &restore->lock,
                            error);
-        /* Another restore may have taken a free name first. It is recorded as living soon. */
+        /* A concurrent restore may have locked the name that we chose. After a pause its record
+         * exists, and choose_name() picks another name. */
         if (r == 0 || name || !error_is(error, "workload-exists"))
             break;
         clock_sleep_msec(NAME_PAUSE_MSEC);

@@ -164,7 +164,9 @@ int restore_lock_images(struct restore *restore, struct error *error)
     if (restore->lock < 0)
         return error_set(error, "snapshot-read", restore->lock, "Can't open the images");
     r = lock_wait(restore->lock, error);
-    if (r == -EINTR) /* some file systems don't support locks; that doesn't make the restore fail */
+    /* Only an interruption ends the restore. After other errors it continues without the lock,
+     * because some file systems don't support locks. */
+    if (r == -EINTR)
         return r;
     remap_remove_ghosts(restore->images);
     return 0;

@@ -161,8 +161,9 @@ int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct err
  * (criu/images/reserve.h). */
 int restore_reserve_memory(struct restore *restore, struct error *error);
 
-/* Lets the connections of the stopped processes end by a reset again (connections.c).
- * `namespace_pid` is as below. Errors: "system" and those of process_tree_read(). */
+/* Removes the filter that made restored TCP sockets drop RST packets while their peers did not
+ * exist yet (proc/reset-filter.h; connections.c). `namespace_pid` is as below. Errors: "system" and
+ * those of process_tree_read(). */
 int restore_accept_resets(const struct restore *restore, pid_t namespace_pid, struct error *error);
 
 /* Completes the stopped processes before they run: checksums, memory, attributes, sockets. Process

@@ -86,9 +86,9 @@ static int become_marker_user(const struct container_restore *restore,
 {
     struct credentials user = restore->authority.credentials; /* shares what that one owns */
 
-    /* If that user has capabilities for files, this uses our own. So he must have all of them, and
-     * in the machine's user namespace, because those of another one don't apply to files of other
-     * users. */
+    /* For a privileged user, impersonate_creator() keeps our own capabilities. That is safe only if
+     * the user has CAP_FOWNER too, and has it in the machine's user namespace: capabilities in
+     * another one don't apply to files of unmapped users. Everybody else counts as unprivileged. */
     if (restore->target.own_user_ids || !credentials_have(&user, CAP_FOWNER))
         user.capabilities[CAPABILITIES_PERMITTED] = 0;
     return impersonate_creator(&restore->target.ids, &user, impersonation);
