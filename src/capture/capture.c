@@ -167,10 +167,13 @@ static int commit_end_of_source(struct capture *capture, struct criu_session *se
         return r;
     criu_session_end_source(session);
     r = fault_point("capture-committed", error);
+    /* CRIU would kill this process too, but from here its memory is released faster. A tree with
+     * CUDA processes is left to CRIU. */
     if (r == 0 && capture->gpus.group.count == 0)
         capture_source_end_large_process(&capture->source);
-    /* The kernel ignores signals to the first process of a pid namespace from within, and CRIU
-     * works inside. So the signal comes from here, and CRIU ends with the namespace. */
+    /* CRIU runs inside the container's pid namespace, from where the kernel does not deliver
+     * SIGKILL to process 1. So the signal comes from here. It ends all processes of the namespace,
+     * including CRIU. */
     if (r == 0 && capture->source.container)
         (void)kill(capture->source.root, SIGKILL);
     return r;
@@ -293,29 +296,32 @@ static int finish_device_memory(struct capture *capture, struct error *error)
 }
 
 /* Returns the device memory of a source that continues, and all of its processes run again.
- * `resumed`: the result of resume_source(), whose error is kept. */
-static int return_device_memory(struct capture *capture, int resumed, struct error *resume_error)
+ * `resume_result`: the result of resume_source(), whose error is kept. */
+static int return_device_memory(struct capture *capture, int resume_result,
+                                struct error *resume_error)
 {
     CLEANUP(error_done) struct error own = ERROR_INIT;
     int r;
 
-    if (resumed == 0)
-        interrupt_set_limit(NULL, NULL); /* it is for a source that stands still */
+    /* The time limit applies only while the source is frozen. */
+    if (resume_result == 0)
+        interrupt_set_limit(NULL, NULL);
     r = capture_device_memory_return(capture, &own);
-    if (r < 0) { /* not yet, perhaps; the next attempt is made when the snapshot is complete */
+    /* If the broker or a worker has died, a second call starts new ones (cuda_group_abort()). */
+    if (r < 0) {
         error_done(&own);
         r = capture_device_memory_return(capture, &own);
     }
     capture->frozen_seconds = clock_seconds_since(capture->frozen_at);
-    if (resumed < 0 || r == 0)
-        return resumed;
+    if (resume_result < 0 || r == 0)
+        return resume_result;
     error_move(resume_error, &own);
     return r;
 }
 
 /* Completes the snapshot, also if its source did not continue: then it is the only way to get the
  * processes back. */
-static int complete_snapshot(struct capture *capture, int resumed, struct error *error)
+static int complete_snapshot(struct capture *capture, int resume_result, struct error *error)
 {
     int r = seal_snapshot(capture, error);
 
@@ -325,7 +331,7 @@ static int complete_snapshot(struct capture *capture, int resumed, struct error 
         r = publish_snapshot(capture, error);
     interrupt_set_limit(NULL, NULL);
     /* A snapshot that fails its rehearsal is deleted. */
-    if (r == 0 && resumed == 0 && capture->request->rehearse)
+    if (r == 0 && resume_result == 0 && capture->request->rehearse)
         r = capture_rehearse(capture, error);
     return r < 0 ? r : capture_group_commit(capture, error);
 }
@@ -420,7 +426,7 @@ static int capture_steps(struct capture *capture, struct error *error)
     CLEANUP(error_done) struct error resume_error = ERROR_INIT;
     CLEANUP(close_fd) int plugin = -1;
     struct criu_session *session = NULL;
-    int r, resumed = 0;
+    int r, resume_result = 0;
     bool complete;
 
     r = capture_group_join(capture, error);
@@ -448,22 +454,22 @@ static int capture_steps(struct capture *capture, struct error *error)
         r = save_tree(capture, session, error);
     /* A source that continues does so as soon as it is saved, before the snapshot is complete. */
     if (r == 0 && continues)
-        resumed = resume_source(capture, session, &resume_error);
+        resume_result = resume_source(capture, session, &resume_error);
     if (r == 0)
         r = finish_device_memory(capture, error);
     if (r == 0 && continues)
-        resumed = return_device_memory(capture, resumed, &resume_error);
+        resume_result = return_device_memory(capture, resume_result, &resume_error);
     if (r == 0)
-        r = complete_snapshot(capture, resumed, error);
+        r = complete_snapshot(capture, resume_result, error);
     interrupt_set_limit(NULL, NULL);
     complete = r == 0;
     /* A source that ends has stayed frozen until here, so that it can still continue after a
      * failure. */
     if (complete && !continues)
         r = end_source(capture, session, error);
-    if (complete && resumed < 0) {
+    if (complete && resume_result < 0) {
         error_move(error, &resume_error);
-        r = resumed;
+        r = resume_result;
     }
     /* waits for the end of CRIU; only then is the error of the NVIDIA driver known */
     criu_session_free(session);
@@ -586,8 +592,8 @@ static int capture_once(const struct capture_request *request, bool may_repeat,
     return 0;
 }
 
-/* Repeats a capture that has failed only because of the moment (capture_failure_is_transient()).
- * The source has continued since. */
+/* Tries again after a transient failure, such as a process that started or ended at the wrong time
+ * (capture_failure_is_transient()). The source runs between the attempts. */
 int capture_run(const struct capture_request *request, struct capture_result *ret_result,
                 struct error *error)
 {

@@ -139,7 +139,8 @@ int capture_device_memory_return(struct capture *capture, struct error *error)
 {
     int r = capture->device_memory.save ? cuda_group_abort(&capture->gpus.group, error) : 0;
 
-    /* What the program frees from now on would stay allocated as long as these are open. */
+    /* An open vault keeps its device memory allocated, even after the workload has freed it. So the
+     * vaults are closed as soon as the workload has its memory back. */
     if (r == 0)
         close_vaults(&capture->device_memory);
     return r;
