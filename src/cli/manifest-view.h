@@ -35,8 +35,8 @@ size_t view_process_tree(const json_t *processes,
                          void (*show)(const json_t *process, size_t depth, void *context),
                          void *context);
 
-/* How the GPU memory of a process was saved: "direct" or "staged" (cuda/device-path.h). NULL: the
- * process does not use CUDA. Borrowed. */
+/* How the GPU memory of a process was saved: "direct", "staged" or "storage" (cuda/device-path.h).
+ * NULL: the process does not use CUDA. Borrowed. */
 const char *view_memory_path(const json_t *manifest, const json_t *process);
 
 struct view_memory {

@@ -50,10 +50,10 @@ static const char **command_of(const struct invocation *invocation)
 
 static bool wants_gpu_library(const struct invocation *invocation)
 {
-    const char *path = option_text(invocation, "gpu-memory");
+    const char *method = option_text(invocation, "gpu-memory");
 
-    return text_equal(path, "direct") ||
-           (text_equal(path, "auto") && access("/dev/nvidiactl", F_OK) == 0);
+    return text_equal(method, "direct") ||
+           (text_equal(method, "auto") && access("/dev/nvidiactl", F_OK) == 0);
 }
 
 /* Without --name, another command may take the same free name first. */

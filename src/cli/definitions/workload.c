@@ -50,7 +50,7 @@ static const struct option_definition run_options[] = {
              "io_uring unavailable, and libraries use epoll instead.",
      .example = "snapshotctl run --allow-io-uring -- ./database"},
     {.name = "gpu-memory",
-     .value = "PATH",
+     .value = "METHOD",
      .type = VALUE_CHOICE,
      .initial = "auto",
      .choices = "auto|direct|driver",
