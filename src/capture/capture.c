@@ -15,6 +15,7 @@
 #include "basic/interrupt.h"
 #include "basic/text.h"
 #include "capture/container.h"
+#include "capture/environment.h"
 #include "capture/preflight.h"
 #include "capture/steps.h"
 #include "copy/digest.h"
@@ -194,6 +195,8 @@ static int inspect_source(struct capture *capture, struct error *error)
     r = capture_source_read(capture->request->state, &capture->source, error);
     if (r < 0)
         return r;
+    /* Only for information, so it is read before the freeze, and a failure is ignored. */
+    capture->environment_names = environment_read_names(capture_source_main(&capture->source)->pid);
     r = capture_check_rehearsal(capture, error);
     if (r < 0)
         return r;
@@ -539,6 +542,7 @@ static void capture_done(struct capture *capture)
     json_decref(extra_state->rootfs);
     json_decref(extra_state->tmpfs);
     json_decref(capture->group.record);
+    json_decref(capture->environment_names);
     snapshot_writer_free(snapshot->writer);
     close_fd(&snapshot->images);
     close_fd(&snapshot->stored);

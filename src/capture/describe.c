@@ -171,6 +171,7 @@ json_t *capture_describe(const struct capture *capture)
         capture->phases.list, "seconds", phases_seconds(&capture->phases));
 
     set_unless_empty(manifest, "names", capture->source.connections.names);
+    set_unless_empty(manifest, "environment_names", capture->environment_names);
     set_unless_empty(manifest, "remaps", capture->extra_state.remaps);
     set_unless_empty(manifest, "opened", capture->extra_state.files);
     set_unless_empty(manifest, "written", capture->extra_state.written);

@@ -53,6 +53,7 @@ struct capture {
     struct capture_extra_state extra_state;
     struct capture_snapshot snapshot;
     struct criu_installation criu;
+    json_t *environment_names; /* of the main process (capture/environment.h), or NULL */
     /* when the tree was frozen, or when its device memory was blocked before (clock_now_usec()) */
     uint64_t frozen_at;
     double frozen_seconds; /* time until its processes continued or ended */

@@ -5,3 +5,6 @@ test('source-end',
 test('capture-failure',
   executable('test-failure', 'test-failure.c', dependencies: [capture, image_fixture]),
   suite: 'unit')
+test('capture-environment',
+  executable('test-environment', 'test-environment.c', dependencies: [capture, cmocka]),
+  suite: 'unit')
