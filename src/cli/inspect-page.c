@@ -19,7 +19,7 @@ static const char style[] =
     "table{border-collapse:collapse;width:100%}"
     "th,td{text-align:left;padding:.25rem .6rem;border-bottom:1px solid var(--line);"
     "vertical-align:top;overflow-wrap:anywhere}"
-    "th{font-weight:600}td.n,th.n{text-align:right;white-space:nowrap;"
+    "th{font-weight:600;white-space:nowrap}td.n,th.n{text-align:right;white-space:nowrap;"
     "font-variant-numeric:tabular-nums}"
     "code{font:13px/1.4 ui-monospace,monospace}"
     ".track{background:var(--soft);height:1rem;position:relative;min-width:12rem}"
@@ -63,8 +63,11 @@ static void put_owned(FILE *stream, char *text)
     free(text);
 }
 
+/* Frees `value`. NULL omits the row. */
 static void put_fact(FILE *stream, const char *label, char *value)
 {
+    if (!value)
+        return;
     (void)fprintf(stream, "<tr><th>%s</th><td>", label);
     put_owned(stream, value);
     (void)fputs("</td></tr>\n", stream);
@@ -89,6 +92,8 @@ static void put_summary(FILE *stream, const struct snapshot *snapshot)
     put_fact(stream, "Command", view_command(view_value(manifest, "workload.command")));
     if (image)
         put_fact(stream, "Image", text_copy(image));
+    put_fact(stream, "TCP ports", view_ports(manifest));
+    put_fact(stream, "Environment", view_environment(manifest));
     if (json_array_size(gpus))
         put_fact(stream, "GPUs", describe_gpus(gpus));
     put_fact(stream, "Created", text_copy(snapshot_created(snapshot)));

@@ -11,7 +11,7 @@
 #include "basic/secret.h"
 #include "basic/text.h"
 
-enum { PHASES_MAXIMUM = 256 };
+enum { PHASES_MAXIMUM = 256, LIST_BYTES_MAXIMUM = 256 << 10 };
 
 const json_t *view_value(const json_t *object, const char *path)
 {
@@ -71,6 +71,41 @@ char *view_command(const json_t *value)
         before = argument;
     }
     return line.data ? line.data : text_copy("?");
+}
+
+static int compare_list_texts(const void *a, const void *b)
+{
+    return strverscmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Joins the text at `path` of each element; "" is the element itself. */
+static char *join_distinct_texts(const json_t *list, const char *path)
+{
+    CLEANUP(free_ptr) const char **texts = allocate((json_array_size(list) + 1) * sizeof *texts);
+    struct buffer line = BUFFER_INIT(LIST_BYTES_MAXIMUM);
+    size_t count = 0;
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        texts[count] = view_text(json_array_get(list, i), path, NULL);
+        count += texts[count] != NULL;
+    }
+    qsort(texts, count, sizeof *texts, compare_list_texts);
+    /* The workers of a server inherit its sockets, so the manifest lists them many times. */
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || !text_equal(texts[i], texts[i - 1]))
+            (void)buffer_printf(&line, "%s%s", line.length ? ", " : "", texts[i]);
+    }
+    return line.data;
+}
+
+char *view_ports(const json_t *manifest)
+{
+    return join_distinct_texts(view_array(manifest, "names"), "tcp");
+}
+
+char *view_environment(const json_t *manifest)
+{
+    return join_distinct_texts(view_array(manifest, "environment_names"), "");
 }
 
 char *view_criu_version(const json_t *manifest)

@@ -23,6 +23,12 @@ const json_t *view_value(const json_t *object, const char *path);
  * caller frees it. */
 char *view_command(const json_t *value);
 
+/* The TCP addresses that the processes listen on, and the names of their environment variables:
+ * sorted, each once, separated by commas. NULL: the manifest has none. The caller frees the text.
+ */
+char *view_ports(const json_t *manifest);
+char *view_environment(const json_t *manifest);
+
 /* The version of CRIU, such as "4.2.1". Older manifests contain the number 40201 instead. The
  * caller frees it. */
 char *view_criu_version(const json_t *manifest);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "basic/cleanup.h"
 #include "cli/manifest-view.h"
 
 static char seen[4096];
@@ -87,12 +88,29 @@ static void phases(void **state)
     json_decref(object);
 }
 
+static void ports_and_environment(void **state)
+{
+    json_auto_t *manifest = json_pack("{s[{ss}{ss}{ss}{ss}{si}n] s[sis]}", "names", "tcp",
+                                      "[::]:443", "unix", "/run/a", "tcp", "[::]:80", "tcp",
+                                      "[::]:443", "tcp", 1, "environment_names", "PATH", 7, "HOME");
+    json_auto_t *older = json_pack("{s[{ss}]}", "names", "unix", "/run/a");
+    CLEANUP(free_ptr) char *ports = view_ports(manifest);
+    CLEANUP(free_ptr) char *environment = view_environment(manifest);
+
+    (void)state;
+    assert_string_equal(ports, "[::]:80, [::]:443");
+    assert_string_equal(environment, "HOME, PATH");
+    assert_null(view_ports(older));
+    assert_null(view_environment(older));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(process_trees),
         cmocka_unit_test(fields),
         cmocka_unit_test(phases),
+        cmocka_unit_test(ports_and_environment),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
