@@ -302,6 +302,7 @@ def test_marker_of_another_name(setup):
     name = setup.snapshot("renamed", env={"MARKER": "/tmp/first", "DYN_RESTORE_MARKER_FILE": "/tmp/first"})
     container = setup.pod(name, env={"DYN_RESTORE_MARKER_FILE": "/tmp/second"})
     says(container, "looks for the marker /tmp/first, but this restore writes /tmp/second")
+    says(container, "[marker-differs]")
     container.exec("touch", "/tmp/first")
     says(container, "sees")
     ended(container)

@@ -129,7 +129,8 @@ void target_check_marker(const struct container_restore *restore, pid_t pid)
     if (!expected || text_equal(expected, written))
         return;
     note = text_format("the restored program looks for the marker %s, but this restore writes %s; "
-                       "set " VARIABLE_MARKER " to the same path for source and target",
+                       "set " VARIABLE_MARKER " to the same path for source and target "
+                       "[marker-differs]",
                        expected, written);
     reporter_note(restore->common.options->reporter, note);
 }
