@@ -47,6 +47,12 @@ python = find_program('/usr/bin/python3', 'python3')
 
 libexecdir = get_option('prefix') / get_option('libexecdir') / 'stasis'
 
+# Messages of the catalogue refer to these files.
+docdir = get_option('prefix') / get_option('datadir') / 'doc/stasis'
+install_data('SECURITY.md', install_dir: docdir)
+install_subdir('docs', install_dir: docdir)
+install_subdir('examples/kubernetes', install_dir: docdir / 'examples')
+
 subdir('proto')
 # The house: a folder may include only folders above it (tools/check-includes).
 subdir('src/basic')

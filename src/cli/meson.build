@@ -17,7 +17,8 @@ cli_lib = static_library('cli',
   'commands/prefetch.c', 'commands/verify.c',
   'cluster/agents.c', 'cluster/checkpoint.c', 'cluster/cluster.c', 'cluster/restore.c',
   'cluster/shape.c', 'cluster/stored.c',
-  c_args: '-DSTASIS_CRIU_PREFIX="' + get_option('criu_prefix') + '"',
+  c_args: ['-DSTASIS_CRIU_PREFIX="' + get_option('criu_prefix') + '"',
+           '-DSTASIS_DOCDIR="' + docdir + '"'],
   include_directories: source_dir, dependencies: cli_dependencies)
 cli = declare_dependency(link_with: cli_lib, include_directories: source_dir,
   dependencies: cli_dependencies)

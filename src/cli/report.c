@@ -2,6 +2,7 @@
 #include "cli/report.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #include "basic/catalogue.h"
 #include "basic/cleanup.h"
@@ -13,6 +14,14 @@ void print_labelled(FILE *stream, const char *label, const char *text)
     int column = fprintf(stream, "  %s ", label);
 
     print_wrapped(stream, text, (size_t)column, (size_t)column, terminal_width(stream));
+}
+
+void print_remedy(FILE *stream, const char *cure)
+{
+    print_labelled(stream, "do:  ", cure);
+    /* The catalogue has paths of the source tree, which the user of an installation may lack. */
+    if ((strstr(cure, "docs/") || strstr(cure, "examples/")) && access(STASIS_DOCDIR, F_OK) == 0)
+        print_labelled(stream, "see: ", "docs/ and examples/ are in " STASIS_DOCDIR);
 }
 
 void print_finding(const char *label, const char *code, const char *message)
@@ -51,7 +60,7 @@ static void report_text(const struct error *error, const struct catalogue_entry 
     (void)fputc('\n', stderr);
     if (entry) {
         print_labelled(stderr, "why: ", entry->why);
-        print_labelled(stderr, "do:  ", cure);
+        print_remedy(stderr, cure);
     }
     (void)fprintf(stderr, "  code: %s\n", error->code ? error->code : "system");
 }

@@ -21,3 +21,6 @@ json_t *finding_to_json(const char *code, const char *level, const char *message
 
 /* Prints "  LABEL TEXT" with line breaks; further lines are aligned with the text. */
 void print_labelled(FILE *stream, const char *label, const char *text);
+
+/* Prints what to do, and where the documents are installed if `cure` refers to one. */
+void print_remedy(FILE *stream, const char *cure);

@@ -69,6 +69,6 @@ int command_explain(const struct invocation *invocation, struct error *error)
     }
     (void)printf("%s: %s\n", entry->code, entry->title);
     print_labelled(stdout, "why: ", entry->why);
-    print_labelled(stdout, "do:  ", entry->cure);
+    print_remedy(stdout, entry->cure);
     return 0;
 }
