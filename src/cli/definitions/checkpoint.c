@@ -108,7 +108,7 @@ static const struct option_definition checkpoint_options[] = {
      .initial = "60",
      .help = "Cancel the checkpoint if it freezes the workload for longer",
      .more = "The limit grows by one second for each 32 MB saved, so that large workloads do not "
-             "exceed it. Locking the GPUs may take the same time again.",
+             "exceed it. A separate limit of the same length applies to locking the GPUs.",
      .example = "snapshotctl checkpoint llama --timeout 90s"},
     {.name = "keep-logs",
      .type = VALUE_FLAG,

@@ -107,14 +107,13 @@ static const struct option_definition checkpoint_options[] = {
     {.name = "cuda-checkpoint-wrap",
      .type = VALUE_FLAG,
      .help = "Accepted for scripts that were written for Dynamo Snapshot; has no effect",
-     .more =
-         "There it starts the workload by `cuda-checkpoint --launch-job`, which Stasis does not "
-         "need for pods with several GPUs.",
+     .more = "In Dynamo Snapshot, this option starts the workload with `cuda-checkpoint "
+             "--launch-job`, which Stasis does not need for pods with several GPUs.",
      .example = "snapshotctl checkpoint --manifest worker.yaml --cuda-checkpoint-wrap"},
     {.name = "disable-cuda-checkpoint-job-file",
      .type = VALUE_FLAG,
      .help = "Accepted for scripts that were written for Dynamo Snapshot; has no effect",
-     .more = "The opposite of --cuda-checkpoint-wrap, from its earlier releases.",
+     .more = "The opposite of --cuda-checkpoint-wrap, from earlier releases of Dynamo Snapshot.",
      .example = "snapshotctl checkpoint --manifest worker.yaml --disable-cuda-checkpoint-job-file"},
     {.name = "timeout",
      .letter = 't',

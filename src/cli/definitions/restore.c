@@ -38,9 +38,9 @@ static const struct option_definition restore_options[] = {
      .type = VALUE_FLAG,
      .help = "Restore even if open files have changed since the checkpoint",
      .more =
-         "The processes may then overwrite newer data. Changed programs and libraries are still "
-         "refused, and files that have lost a part which the processes have mapped: the "
-         "processes would crash. In a container, this concerns the files of its volumes.",
+         "The processes may then overwrite newer data. The restore still fails if a program or "
+         "library has changed, or if a mapped part of a file was cut off, because the processes "
+         "would crash. In a container, this option applies to the files of its volumes.",
      .example = "snapshotctl restore web --any-files"},
     {.name = "any-volumes",
      .type = VALUE_FLAG,
@@ -52,10 +52,10 @@ static const struct option_definition restore_options[] = {
     {.name = "append-output",
      .type = VALUE_FLAG,
      .help = "Continue output files such as logs at their end, even if they have grown",
-     .more = "For programs that were started with `program > FILE`. It concerns files that the "
-             "processes only write to, and whose end they had reached. They continue as with "
-             "`>> FILE`, so that several copies can share the file. Other files must still be "
-             "unchanged.",
+     .more =
+         "For programs that were started with `program > FILE`. Applies to files that the "
+         "processes only write to, and whose end they had reached. They continue as with `>> "
+         "FILE`, so that several copies can share the file. Other files must still be unchanged.",
      .example = "snapshotctl restore web --append-output"},
     {.name = "name",
      .letter = 'n',
@@ -118,8 +118,8 @@ static const struct option_definition restore_options[] = {
     {.name = "alone",
      .type = VALUE_FLAG,
      .help = "Restore a member of a group without the others",
-     .more = "It loses its connections to them. Unless it is a container, add --tcp close, or it "
-             "may wait for them.",
+     .more = "The member loses its connections to the others. Unless it is a container, add --tcp "
+             "close, so that it does not wait for their answers.",
      .example = "snapshotctl restore llama-1 --alone"},
     {.name = "no-verify",
      .type = VALUE_FLAG,
@@ -147,7 +147,7 @@ static const struct option_definition restore_options[] = {
      .type = VALUE_TEXT,
      .completion = COMPLETE_DIRECTORY,
      .help = "Keep CRIU's logs of a failed restore in DIR/.logs",
-     .more = "The default is the store of the snapshot. Use this option if the store is read-only.",
+     .more = "The default is the directory of --root. Use this option if that is read-only.",
      .example = "snapshotctl --root /checkpoints restore web --here --logs /tmp"},
     {.name = "criu-log",
      .value = "FILE",

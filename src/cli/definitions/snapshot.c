@@ -34,8 +34,9 @@ static const struct option_definition inspect_options[] = {
      .type = VALUE_TEXT,
      .completion = COMPLETE_FILE,
      .help = "Write a web page to this file; - means standard output",
-     .more = "The page shows the processes, the sizes, the duration of each phase, and all files. "
-             "It works offline and contains no scripts.",
+     .more = "The page shows the command, the TCP ports, the names of environment variables (never "
+             "their values), how to restore, the processes, the sizes, the duration of each phase, "
+             "and all files. It works offline and contains no scripts.",
      .example = "snapshotctl inspect llama --html llama.html"},
     END_OF_OPTIONS,
 };

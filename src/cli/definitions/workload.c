@@ -116,17 +116,15 @@ const struct command run_definition = {
         "process ids and /dev/shm, output to a log file, and no io_uring. All processes that the "
         "program starts belong to the workload, which ends with the last of them. Signals that "
         "snapshotctl receives are passed only to the program itself. If the program ignores them, "
-        "a second SIGTERM, a second or more after the first one, kills the workload. So does the "
-        "third Ctrl-C within two seconds.\n\n"
-        "Put the options of snapshotctl before the program. Everything after its name is passed to "
-        "the program.\n\n"
-        "A restored program gets a new start time, processor clocks, control group, security "
-        "labels and key for TCP Fast Open, and the current mounts of the machine.\n\n"
-        "Some state is invisible to other processes, and is lost without a warning: keys of the "
-        "session keyring; SEM_UNDO adjustments; the right to link an O_TMPFILE file; options of a "
-        "socket within an unread message; a Landlock domain without no_new_privs; and keyrings, "
-        "Landlock domains, NUMA policies and prctl settings that the first thread does not share. "
-        "docs/state.md has the full list.",
+        "another SIGTERM at least one second after the first kills the workload. So does the third "
+        "Ctrl-C within two seconds.\n\nPut the options of snapshotctl before the program. "
+        "Everything after its name is passed to the program.\n\nA restored program gets a new "
+        "start time, processor clocks, control group, security labels and key for TCP Fast Open, "
+        "and the current mounts of the machine.\n\nSome state is invisible to other processes, and "
+        "is lost without a warning: keys of the session keyring; SEM_UNDO adjustments; the right "
+        "to link an O_TMPFILE file; options of a socket within an unread message; a Landlock "
+        "domain without no_new_privs; and keyrings, Landlock domains, NUMA policies and prctl "
+        "settings that the first thread does not share. docs/state.md has the full list.",
     .options = run_options,
     .operand = {.name = "COMMAND",
                 .minimum = 1,
