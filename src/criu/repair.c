@@ -234,7 +234,7 @@ static bool is_in_criu_code(const struct undo_log *log, pid_t thread)
 }
 #endif
 
-/* `thread` was sent a SIGSTOP before CRIU released it, so the whole process stands still. */
+/* `thread` was sent a SIGSTOP before CRIU released it, so the whole process is stopped. */
 static void repair_stopped(struct undo_log *log, pid_t thread, bool removes)
 {
     if (seize_thread(thread) == 0) {

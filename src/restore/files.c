@@ -65,7 +65,7 @@ static int link_as_user(void *context)
 }
 
 /* Links the sockets with the rights of the target's user, in a child process. The names come from
- * the manifest, which is untrusted, so the user must be able to create them himself. */
+ * the manifest, which is untrusted, so the user must be able to create them without our rights. */
 static int link_in_child(struct link_job *job, struct error *error)
 {
     int r;

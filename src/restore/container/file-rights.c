@@ -26,7 +26,7 @@ struct file_trial {
     const struct credentials *user; /* with ids of our user namespace */
     const struct criu_file *files;
     size_t count;
-    /* whether the user owns a file: he could have opened it, whatever its mode is now */
+    /* whether the user owns a file: an owner could have opened it, whatever its mode is now */
     bool *owned;
     size_t *refused; /* index of the first refused file, shared with the child */
 };

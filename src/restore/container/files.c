@@ -164,7 +164,7 @@ static bool is_plain_path(const char *path)
 
 /* Copies the target's own tmpfs into the new one, without the files of its user. For an
  * unprivileged target, the snapshot only adds files of that user. Files of others, such as
- * directories that root has created for him, come from the target. */
+ * directories that root has created for that user, come from the target. */
 static int copy_own_tmpfs(const struct container_restore *restore, const struct mount *own,
                           int directory, struct error *error)
 {
@@ -197,7 +197,7 @@ static int fill_tmpfs(const struct container_restore *restore, const json_t *ent
     if (r == 0 && directory < 0)
         r = error_set(error, "shm-load", errno, "Can't open a new tmpfs");
     /* The snapshot can only bring files of the target's user. Those of others, such as directories
-     * that root has created for him, come from the target. */
+     * that root has created for that user, come from the target. */
     if (r == 0 && own && !credentials_have(options.creator, CAP_DAC_OVERRIDE))
         r = copy_own_tmpfs(restore, own, directory, error);
     if (r == 0)

@@ -86,7 +86,7 @@ int target_check_images(struct container_restore *restore, struct error *error);
 int target_stopper_start(struct container_restore *restore, struct error *error);
 int target_stopper_wait(const struct container_restore *restore, struct error *error);
 
-/* Return the capabilities that the program of a process gives to the target's user when he starts
+/* Return the capabilities that the program of a process gives to the target's user who starts
  * it (program-capabilities.c). The first one uses the images, before anything is changed. The
  * second one uses the restored process; `process` is its open /proc/<pid>. */
 uint64_t target_program_capabilities(const struct container_restore *restore, pid_t process);
