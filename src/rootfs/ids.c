@@ -84,6 +84,8 @@ static int translate_acl(const struct rootfs_ids *ids, translate_id function, ch
 
         memcpy(&entry, value + at, sizeof entry);
         tag = le16toh(entry.e_tag);
+        /* Only named users and groups have an id. Entries for the owner, the mask and others
+         * don't. */
         if (tag != ACL_USER && tag != ACL_GROUP)
             continue;
         if (!function(tag == ACL_USER ? &ids->users : &ids->groups, le32toh(entry.e_id), &id))

@@ -181,6 +181,7 @@ static int add_hole(const struct save_job *job, const struct large_file *file, u
 void file_find_data(int fd, uint64_t at, uint64_t size, uint64_t *ret_start, uint64_t *ret_end)
 {
     off_t data = lseek(fd, (off_t)at, SEEK_DATA);
+    /* ENXIO: only a hole follows. After any other error, treating the rest as data is safe. */
     uint64_t start = data >= 0 ? (uint64_t)data : errno == ENXIO ? size : at;
     off_t hole = data < 0 ? -1 : lseek(fd, data, SEEK_HOLE);
 
@@ -217,6 +218,7 @@ static int add_file_segments(struct save_job *job, const struct large_file *file
             r = add_segment(job, file, data, hole, error);
         at = hole;
     }
+    /* A file that was truncated meanwhile would look as if it ended with a hole. */
     if (r == 0 && (fstat(file->fd, &st) < 0 || (uint64_t)st.st_size < file->size))
         r = error_set(error, "rootfs-save", EBUSY, "Can't save /%s", file->path);
     return r;

@@ -117,6 +117,7 @@ int name_open_file(int directory, const char *name)
     const int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY;
     int fd = open_beneath(directory, name, flags | O_NOATIME);
 
+    /* O_NOATIME is allowed only to the owner of the file, or with CAP_FOWNER. */
     return fd == -EPERM ? open_beneath(directory, name, flags) : fd;
 }
 
@@ -126,6 +127,8 @@ int name_stat(int directory, const char *name, struct statx *ret)
 
     if (statx(directory, name, flags, STATX_BASIC_STATS | STATX_MNT_ID, ret) < 0)
         return -errno;
+    /* Without mount ids (before Linux 5.8), a volume could not be distinguished from a
+     * directory. */
     return ret->stx_mask & STATX_MNT_ID ? 0 : -ENOSYS;
 }
 

@@ -41,8 +41,10 @@ int rootfs_reader_open(struct rootfs_reader *reader, int archive_fd, const char 
     reader->linked = json_object();
     if (!reader->archive || !reader->linked)
         return error_set(error, "rootfs-archive", ENOMEM, "Can't read the archive");
+    /* The archive is read twice: once to check it, and once to apply it. */
     if (lseek(archive_fd, 0, SEEK_SET) < 0)
         return error_set(error, "rootfs-archive", errno, "Can't read the archive");
+    /* The input is untrusted, so no other format and no decompressor of libarchive is enabled. */
     if (archive_read_support_format_tar(reader->archive) != ARCHIVE_OK ||
         archive_read_open_fd(reader->archive, archive_fd, BLOCK) != ARCHIVE_OK)
         return refuse_unreadable(error, reader);
@@ -93,6 +95,7 @@ bool rootfs_entry_attribute(const struct rootfs_entry *entry, const char **ret_n
         if (!is_format_mark(*ret_name))
             return true;
     }
+    /* The position is shared. A caller that reads to the end leaves it ready for the next one. */
     archive_entry_xattr_reset(entry->archive);
     return false;
 }
@@ -117,6 +120,7 @@ static bool attributes_are_valid(const struct rootfs_entry *entry)
  * directory. */
 static char *read_path(const char *name)
 {
+    /* "/" is not a valid path here, so an entry without a name is refused later. */
     char *path = text_copy(name ? name : "/");
     size_t length = strlen(path);
 
@@ -132,6 +136,7 @@ static int read_link(const struct rootfs_reader *reader, struct rootfs_entry *en
 {
     entry->kind = ENTRY_HARD_LINK;
     entry->target = archive_entry_hardlink(reader->entry);
+    /* Otherwise a forged archive could give a new name to any file of the target. */
     if (!json_object_get(reader->linked, entry->target) || text_equal(entry->target, entry->path))
         return refuse_entry(error, reader, "a hard link to a file that doesn't precede it");
     return 0;
@@ -145,6 +150,7 @@ static int read_special(const struct rootfs_reader *reader, struct rootfs_entry 
         return 0;
     if (!S_ISCHR(entry->mode) && !S_ISBLK(entry->mode))
         return refuse_entry(error, reader, "an unknown file type");
+    /* An overlay treats the character device 0:0 as a whiteout. */
     if (entry->device == 0)
         return refuse_entry(error, reader, "a device without a number");
     if (!reader->options->devices)
@@ -220,6 +226,7 @@ static int read_numbers(const struct rootfs_reader *reader, struct rootfs_entry 
     int64_t user = archive_entry_uid(from), group = archive_entry_gid(from);
 
     entry->size = archive_entry_size_is_set(from) ? archive_entry_size(from) : 0;
+    /* To chown(2), UINT32_MAX means "do not change", which would leave the file to its creator. */
     if (user < 0 || user >= UINT32_MAX || group < 0 || group >= UINT32_MAX || entry->size < 0 ||
         (entry->size > 0 && !archive_entry_hardlink(from) && !S_ISREG(archive_entry_mode(from))))
         return refuse_entry(error, reader, "an invalid owner or size");
@@ -230,6 +237,7 @@ static int read_numbers(const struct rootfs_reader *reader, struct rootfs_entry 
         makedev((unsigned)archive_entry_rdevmajor(from), (unsigned)archive_entry_rdevminor(from));
     entry->mtime.tv_sec = archive_entry_mtime(from);
     entry->mtime.tv_nsec = archive_entry_mtime_nsec(from);
+    /* utimensat(2) gives a special meaning to larger values (UTIME_NOW, UTIME_OMIT). */
     if (entry->mtime.tv_nsec < 0 || entry->mtime.tv_nsec > 999999999)
         return refuse_entry(error, reader, "an invalid time");
     return 0;
@@ -292,6 +300,7 @@ int rootfs_reader_next(struct rootfs_reader *reader, struct rootfs_entry *ret, s
     if (r < 0 || reader->ended)
         return r;
     r = archive_read_next_header(reader->archive, &reader->entry);
+    /* A complete archive ends at its end mark (read_last()), before the end of the file. */
     if (r == ARCHIVE_EOF)
         return refuse_entry(error, reader, "the archive ends too early");
     if (r != ARCHIVE_OK)
