@@ -36,6 +36,7 @@ char *kube_token_read(const char *path)
 
 bool kube_token_is_sound(const char *token)
 {
+    /* The token becomes part of an HTTP header, where a line break would start another header. */
     for (const char *at = token; *at; at++) {
         if (*at <= ' ' || *at == 0x7f)
             return false;
@@ -69,6 +70,8 @@ const char *kube_config_token(struct kube_config *config, uint64_t now_usec, boo
         (void)kube_config_log_in(config, NULL);
     if (!config->token_file)
         return config->token;
+    /* The kubelet replaces the token in this file before it expires, so the file is read regularly.
+     * If that fails, the old token may still be valid. */
     if (config->token && !again && now_usec - config->token_read_usec < TOKEN_AGE_USEC)
         return config->token;
     token = kube_token_read(config->token_file);

@@ -31,6 +31,8 @@ enum { NOT_LEADING_USEC = 100 * 1000 };
 
 static void update_queue(struct kube_controller *controller)
 {
+    /* With an incomplete cache, `reconcile` would take objects that are not listed yet for
+     * deleted. */
     kube_queue_pause(controller->queue, !controller->synced || controller->resigned ||
                                             (controller->options.lease && !controller->leads));
 }
@@ -54,6 +56,7 @@ static void apply_notice(const struct kube_notice *notice, void *context)
         kube_queue_add(followed->controller->queue, key);
         return;
     }
+    /* A change may move an object from one key to another, and then affects both. */
     add_affected_keys(followed, key);
     kube_cache_apply(followed->cache, notice);
     add_affected_keys(followed, key);
@@ -70,6 +73,7 @@ static void source_synced(void *context)
         if (!controller->followed[i].synced)
             return;
     }
+    /* A reflector reports this again after each new list. */
     if (controller->synced)
         return;
     controller->synced = true;
@@ -141,8 +145,8 @@ static void controller_work(struct kube_queue *queue, const char *key, void *con
 {
     struct kube_controller *controller = context;
 
-    if (!kube_controller_is_leading(
-            controller)) { /* the lease may have expired before its timer runs */
+    /* The lease may have expired before its timer has paused the queue. */
+    if (!kube_controller_is_leading(controller)) {
         kube_queue_add_after(queue, key, NOT_LEADING_USEC);
         kube_queue_done(queue, key, KUBE_WORK_DONE);
         return;

@@ -184,7 +184,9 @@ static struct recorded_event *add_recorded_event(struct kube_recorder *recorder,
     recorder_make_room(recorder);
     event->hash = hash;
     event->last_date = loop_date(recorder->loop);
+    /* The API server accepts events about objects without a namespace in "default". */
     event->namespace = text_copy(spaced ? involved->namespace : "default");
+    /* The counter makes names unique within one microsecond. */
     event->name = text_format("%.*s.%" PRIx64, NAME_MAXIMUM, involved->name,
                               (uint64_t)event->last_date * 64 + recorder->names++ % 64);
     event->next = recorder->recent;
@@ -251,6 +253,7 @@ static void recorder_wrote(struct kube_recorder *recorder)
     else
         recorder->counts.written++;
     event->exists = true;
+    /* The event has occurred again while the request was under way. */
     if (event->count != event->sent_count)
         recorder_enqueue(recorder, event);
 }
@@ -263,6 +266,8 @@ static void receive_answer(const struct kube_answer *answer, const struct error 
 
     (void)answer;
     recorder->handle = NULL;
+    /* Names are unique, so "exists" means that an earlier attempt worked and its answer was
+     * lost. */
     if (!error || (!event->exists && error_is(error, "kube-exists"))) {
         recorder_wrote(recorder);
     } else if (event->exists && error_is(error, "kube-not-found") && ++recorder->tries < TRIES) {
@@ -340,6 +345,7 @@ static void recorder_add(struct kube_recorder *recorder, const struct kube_invol
     struct recorded_event *event = find_recorded_event(recorder, hash);
     CLEANUP(free_ptr) char *object = text_format("%s\n%s", involved->uid, involved->name);
     bool room = recorder->waiting_count < WAITING_MAXIMUM;
+    /* Repeating an event that still waits only raises its count, so it needs no token. */
     bool allowed = (event && event->waiting) || (budget_take(recorder, hash_text(object)) && room);
 
     if (!event && !allowed) {

@@ -15,6 +15,7 @@ static void patch_map(json_t **patch, const char *map, const char *key, const ch
 {
     if (!*patch)
         *patch = json_object();
+    /* In a merge patch, null removes the key (RFC 7386). */
     (void)json_object_set_new(
         kube_member(kube_member(*patch, "metadata", json_object), map, json_object), key,
         value ? json_string(value) : json_null());
@@ -39,6 +40,8 @@ void kube_patch(struct kube_client *client, const struct kube_reference *referen
     struct kube_request request = {
         .method = "PATCH", .path = path, .content_type = KUBE_MERGE_PATCH, .body = whole};
 
+    /* These members act as preconditions. The server refuses the patch if another object has taken
+     * the name (uid), or if the object has changed (resourceVersion). */
     if (uid && *uid)
         (void)json_object_set_new(kube_member(whole, "metadata", json_object), "uid",
                                   json_string(uid));
@@ -92,6 +95,7 @@ bool kube_condition_set(json_t *object, const char *type, const char *status, co
         (void)json_object_set_new(condition, "type", json_string(type));
         (void)json_array_append_new(all, condition);
     }
+    /* By the conventions of Kubernetes, a new reason or message alone is not a transition. */
     if (set_condition_text(condition, "status", status)) {
         (void)set_condition_text(condition, "lastTransitionTime", now);
         changed = true;
