@@ -106,6 +106,7 @@ static int check_extent_storage(const struct extent *extent, const struct extent
             return reject_extent(extent, "is zero and nevertheless stored", error);
         return 0;
     }
+    /* A writer stores data compressed only if that makes it smaller. */
     if (extent->form == EXTENT_PLAIN ? extent->stored != extent->length
                                      : extent->stored == 0 || extent->stored >= extent->length)
         return reject_extent(extent, "has another length in its shard", error);
@@ -226,6 +227,7 @@ static int check_header(int fd, uint64_t *ret_count, struct error *error)
         return error_set(error, "snapshot-read", errno,
                          "Can't read the size of the index of bulk data");
     size = (uint64_t)st.st_size;
+    /* The count comes from the size of the file. The number in the header only has to agree. */
     count = size / EXTENT_RECORD_BYTES - 1;
     extent_encode_header(count, expected);
     if (size % EXTENT_RECORD_BYTES || memcmp(header, expected, sizeof header) != 0) {
@@ -247,6 +249,7 @@ int extent_index_open(int fd, const struct extent_shards *shards, struct extent_
 
     if (r < 0)
         return r;
+    /* All records are checked once now, because later searches rely on their order. */
     extent_cursor_slice(&index, 0, index.count, &cursor);
     do
         r = extent_cursor_next(&cursor, &extent, error);
@@ -353,6 +356,7 @@ int extent_cursor_next(struct extent_cursor *cursor, struct extent *ret_extent, 
             return r;
     }
     extent_decode(cursor->buffer + cursor->used, &extent);
+    /* Checked at each read, because another user may have changed the file since it was opened. */
     r = extent_check(&extent, &cursor->previous, &cursor->index->shards, error);
     if (r < 0)
         return r;

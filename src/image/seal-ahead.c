@@ -115,6 +115,7 @@ static bool hash_next_block(const struct follower *follower, struct growing_file
 
     if (!state)
         return false;
+    /* Starts the write to the disk now, so that the final fsync(2) has less to wait for. */
     (void)sync_file_range(file->fd, (off_t)file->done, DIGEST_BLOCK, SYNC_FILE_RANGE_WRITE);
     for (uint64_t offset = file->done; offset < file->done + DIGEST_BLOCK; offset += PIECE) {
         if (pread(file->fd, follower->buffer, PIECE, (off_t)offset) != PIECE) {
@@ -154,6 +155,8 @@ static bool read_events(int notifier)
         for (const char *next = events; next < events + length;) {
             const struct inotify_event *event = (const void *)next;
 
+            /* After an overflow of the queue, the event of a new file may be among the lost
+             * ones. */
             created |= (event->mask & (IN_CREATE | IN_Q_OVERFLOW)) != 0;
             next += sizeof *event + event->len;
         }
