@@ -204,6 +204,7 @@ struct progress_line *progress_line_new(enum progress_mode mode, FILE *stream)
 {
     struct progress_line *line = allocate(sizeof *line);
 
+    /* Notes can warn of lost data, so --progress none does not hide them. */
     line->reporter.operations = mode == PROGRESS_NONE ? &only_notes : &showing;
     line->mode = mode;
     line->stream = stream;

@@ -137,6 +137,7 @@ int command_gc(const struct invocation *invocation, struct error *error)
     size_t given;
     int r = invocation_open_store(invocation, &store, error);
 
+    /* If it is unknown which snapshots are still needed, nothing may be deleted. */
     if (r == 0)
         r = cluster_read_references(option_text(invocation, "used-in"), &ids, error);
     if (r == 0 && (options.by_count || options.by_age || options.by_size))

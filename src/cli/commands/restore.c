@@ -100,6 +100,7 @@ static struct restore_options options_of(const struct invocation *invocation, st
         .replica = option_text(invocation, "replica"),
         .alone = option_flag(invocation, "alone"),
         .skip_verify = option_flag(invocation, "no-verify"),
+        /* Rounded up, because 0 would mean no limit. */
         .timeout_seconds = (unsigned)(option_seconds(invocation, "timeout") + 0.999),
         .logs = option_text(invocation, "logs"),
         .criu_log = option_text(invocation, "criu-log"),

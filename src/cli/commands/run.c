@@ -24,6 +24,7 @@ static char *default_workload_name(const char *state, const char *program)
         if (!strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-", *c))
             *c = '-';
     }
+    /* Like the id of a snapshot, a name must begin with a letter or digit. */
     if (!*stem || strchr("._-", *stem))
         return workload_free_name(state, "workload", NULL);
     return workload_free_name(state, stem, NULL);
