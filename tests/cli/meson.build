@@ -12,3 +12,5 @@ if get_option('b_sanitize') == 'none'
   test('memory of the operator', python, args: [harness, files('operator-memory.py')],
     depends: snapshot_operator, protocol: 'tap', suite: 'cli', timeout: 300)
 endif
+test('summary of the page', python, args: [harness, files('test-page-summary.py')],
+  depends: [snapshotctl, make_snapshot], protocol: 'tap', suite: 'cli')
