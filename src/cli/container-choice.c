@@ -24,6 +24,17 @@ bool container_is_chosen(const struct invocation *invocation)
            is_option_given(invocation, "container-pid") || is_option_given(invocation, "here");
 }
 
+/* The OCI runtime knows none of these. */
+static void add_engine_facts(struct container *container, struct engine_container *known)
+{
+    if (!container->image)
+        container->image = STEAL_PTR(known->image);
+    if (!container->image_id)
+        container->image_id = STEAL_PTR(known->image_id);
+    container->removed_at_end |= known->removed_at_end;
+    container->restarted_at_end |= known->restarted_at_end;
+}
+
 /* Finds the container that Docker or podman knows as `name`. Returns 1 if there is one. */
 static int find_by_engine(const char *name, const char *state_directory, struct container *ret,
                           struct error *error)
@@ -41,13 +52,9 @@ static int find_by_engine(const char *name, const char *state_directory, struct 
     r = container_find(NULL, state_directory ? state_directory : known.state, known.id, ret, error);
     if (r < 0)
         return r;
-    /* The OCI runtime knows neither. The name becomes the default name of a snapshot. */
-    if (!ret->name)
+    if (!ret->name) /* it becomes the default name of a snapshot */
         ret->name = STEAL_PTR(known.name);
-    if (!ret->image)
-        ret->image = STEAL_PTR(known.image);
-    ret->removed_at_end |= known.removed_at_end;
-    ret->restarted_at_end |= known.restarted_at_end;
+    add_engine_facts(ret, &known);
     return 1;
 }
 
@@ -97,10 +104,8 @@ static void ask_about_end(struct container *container)
     bool docker = container->bundle && strstr(container->bundle, "/moby/");
 
     if ((docker || text_equal(manager, "libpod")) &&
-        container_engine_find(container->id, &known, NULL) > 0) {
-        container->removed_at_end |= known.removed_at_end;
-        container->restarted_at_end |= known.restarted_at_end;
-    }
+        container_engine_find(container->id, &known, NULL) > 0)
+        add_engine_facts(container, &known);
 }
 
 int container_choice_find(const struct invocation *invocation, bool ends,

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <jansson.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
@@ -32,6 +33,7 @@ static bool parse_engine_answer(const json_t *answer, struct engine_container *r
     const json_t *image = json_object_get(object, "ImageName"); /* podman */
     const char *id = json_string_value(json_object_get(object, "Id"));
     const char *name = json_string_value(json_object_get(object, "Name"));
+    const char *image_id = json_string_value(json_object_get(object, "Image"));
     const json_t *settings = json_object_get(object, "HostConfig");
     const char *restart =
         json_string_value(json_object_get(json_object_get(settings, "RestartPolicy"), "Name"));
@@ -43,6 +45,9 @@ static bool parse_engine_answer(const json_t *answer, struct engine_container *r
     ret->id = text_copy(id);
     ret->name = text_copy(*name == '/' ? name + 1 : name); /* Docker's names begin with a slash */
     ret->image = text_copy_or_null(json_string_value(image));
+    /* Only Docker names the algorithm. */
+    ret->image_id =
+        text_copy_or_null(image_id && strchr(image_id, ':') ? strchr(image_id, ':') + 1 : image_id);
     ret->running = json_is_true(json_object_get(json_object_get(object, "State"), "Running"));
     ret->removed_at_end = json_is_true(json_object_get(settings, "AutoRemove"));
     ret->restarted_at_end = restart && *restart && !text_equal(restart, "no");
@@ -96,6 +101,7 @@ void engine_container_done(struct engine_container *container)
     free(container->id);
     free(container->name);
     free(container->image);
+    free(container->image_id);
     free(container->state);
     *container = ENGINE_CONTAINER_INIT;
 }

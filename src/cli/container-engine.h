@@ -10,6 +10,7 @@
 struct engine_container {
     char *id, *name;
     char *image; /* as the user wrote it; NULL: unknown */
+    char *image_id;
     char *state; /* directory with the state of a container without root rights; else NULL */
     bool running;
     bool removed_at_end;   /* `--rm` */

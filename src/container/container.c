@@ -14,9 +14,16 @@ enum { LISTED_MAXIMUM = 10 }; /* containers that an error message lists */
 
 void container_done(struct container *container)
 {
-    char *const texts[] = {container->id,           container->name,       container->image,
-                           container->image_digest, container->pod_name,   container->pod_namespace,
-                           container->pod_uid,      container->sandbox_id, container->runtime,
+    char *const texts[] = {container->id,
+                           container->name,
+                           container->image,
+                           container->image_digest,
+                           container->image_id,
+                           container->pod_name,
+                           container->pod_namespace,
+                           container->pod_uid,
+                           container->sandbox_id,
+                           container->runtime,
                            container->bundle};
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
@@ -167,9 +174,9 @@ int container_missing_error(const struct buffer *searched, const char *text, str
 json_t *container_facts(const struct container *container)
 {
     json_t *facts =
-        json_pack("{ss* ss* ss* ss* ss* sO*}", "id", container->id, "name", container->name,
-                  "image", container->image, "image_digest", container->image_digest, "runtime",
-                  container->runtime, "labels", container->labels);
+        json_pack("{ss* ss* ss* ss* ss* ss* sO*}", "id", container->id, "name", container->name,
+                  "image", container->image, "image_digest", container->image_digest, "image_id",
+                  container->image_id, "runtime", container->runtime, "labels", container->labels);
 
     if (container->pod_name)
         (void)json_object_set_new(facts, "pod",

@@ -41,6 +41,7 @@ struct container {
     /* "sha256:…": digest in the registry of the image, or of its configuration if it has no
      * registry */
     char *image_digest;
+    char *image_id; /* of Docker or podman, which can't be compared with a digest */
     char *pod_name, *pod_namespace, *pod_uid;
     char *sandbox_id;
     char *runtime; /* "containerd 2.1.6", "runc" */

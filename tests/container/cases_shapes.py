@@ -370,7 +370,7 @@ def test_by_name(case):
 
 
 def test_end_in_podman(case):
-    """What podman does when a container ends: it deletes unnamed volumes, or starts it again."""
+    """What only podman knows: the image, and that it deletes unnamed volumes or restarts a container."""
     podman = case.lab.podman("runc")
     state = ["--runtime-state", podman.directory / "o"]
     program = case.directory / "podman"
@@ -396,6 +396,10 @@ def test_end_in_podman(case):
     asked = f"{case.directory}:{os.environ['PATH']}"
     for name in (restarted.id, restarted.name):
         equal([code for code, _ in warnings(name, path=asked)], ["container-restarts"], name)
+    other = case.run(podman, "busybox", ["sleep", "1000"])
+    target = case.target(podman, "capable")
+    case.product.must("checkpoint", "--container", other.name, "--id", "one", *state, PATH=asked)
+    case.product.refused("target-image", "restore", "one", "--container", target.name, *state, PATH=asked)
     shared = case.run(podman, "busybox", ["sleep", "1000"], options=("--ipc", "host"))
     equal([code for code, _ in warnings(shared.id)], ["machine-shared-memory"])
 

@@ -77,8 +77,8 @@ class Product:
                               check=False)
         return Answer(arguments, done)
 
-    def must(self, *arguments):
-        answer = self.call(*arguments)
+    def must(self, *arguments, **environment):
+        answer = self.call(*arguments, **environment)
         if answer.status != 0:
             raise Failure(f"expected status 0, seen {answer}{self.log_of(answer)}")
         return answer
@@ -91,9 +91,9 @@ class Product:
             lines += [line for line in machine.read(path).splitlines() if "Error" in line]
         return "".join(f"\n{line}" for line in lines[-6:])
 
-    def refused(self, code, *arguments):
+    def refused(self, code, *arguments, **environment):
         self.may_fail = True
-        answer = self.call(*arguments)
+        answer = self.call(*arguments, **environment)
         if answer.status == 0 or answer.code != code:
             raise Failure(f"expected a refusal with {code}, seen {answer}{self.log_of(answer)}")
         return answer

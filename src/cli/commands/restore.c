@@ -47,6 +47,7 @@ static int choose_target(const struct invocation *invocation,
         r = container_choice_find(invocation, false, ret_choice, error);
         request->target = ret_choice->pid;
         request->image = json_string_value(json_object_get(ret_choice->facts, "image"));
+        request->image_id = json_string_value(json_object_get(ret_choice->facts, "image_id"));
         request->image_digest =
             json_string_value(json_object_get(ret_choice->facts, "image_digest"));
         return r;

@@ -33,17 +33,23 @@
 #include "restore/files.h"
 #include "rootfs/ids.h"
 
+static bool is_known_to_differ(const json_t *source, const char *key, const char *target)
+{
+    const char *had = json_string_value(json_object_get(source, key));
+
+    return had && target && !text_equal(had, target);
+}
+
 /* Checks that the target has the same image, because the processes have its programs and libraries
  * mapped. */
 static int check_image(const struct container_restore *restore, struct error *error)
 {
     const struct container_restore_request *request = restore->request;
     const json_t *source = restore->common.plan.container;
-    const char *had = json_string_value(json_object_get(source, "image_digest"));
     const char *name = json_string_value(json_object_get(source, "image"));
 
-    if (request->any_image || !had || !request->image_digest ||
-        text_equal(had, request->image_digest))
+    if (request->any_image || (!is_known_to_differ(source, "image_digest", request->image_digest) &&
+                               !is_known_to_differ(source, "image_id", request->image_id)))
         return 0;
     if (!name || !request->image || text_equal(name, request->image))
         return error_set(error, "target-image", EINVAL,

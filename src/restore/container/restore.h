@@ -17,11 +17,11 @@
 
 struct container_restore_request {
     struct restore_options options;
-    pid_t target;             /* first process of the target */
-    const char *image;        /* of the target, as its user wrote it; NULL: unknown */
-    const char *image_digest; /* of the target's image; NULL: unknown */
-    bool any_image;           /* it may be another than the snapshot's */
-    bool any_files;           /* files of its volumes may have changed since the checkpoint */
+    pid_t target;                        /* first process of the target */
+    const char *image;                   /* of the target, as its user wrote it; NULL: unknown */
+    const char *image_digest, *image_id; /* of the target's image; NULL: unknown */
+    bool any_image;                      /* it may be another than the snapshot's */
+    bool any_files;     /* files of its volumes may have changed since the checkpoint */
     bool append_output; /* its output files may have changed, and are continued at their end */
     bool any_volumes;   /* the target may lack volumes in which no file was open */
     bool own;           /* the target is the container that we run in (container/own.h) */
