@@ -128,7 +128,7 @@ int child_result(int status)
 int child_run(unsigned flags, child_function *function, void *context)
 {
     pid_t pid = child_start(flags, function, context);
-    int status, r = pid < 0 ? (int)pid : child_wait(pid, CHILD_WAIT_FOREVER, &status);
+    int status = 0, r = pid < 0 ? (int)pid : child_wait(pid, CHILD_WAIT_FOREVER, &status);
 
     return r < 0 ? r : child_result(status);
 }
