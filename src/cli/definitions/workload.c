@@ -148,7 +148,7 @@ const struct command ps_definition = {
     .description =
         "Lists the workloads that `run` and `restore` have started with the same --root. Those "
         "that have ended are listed with their exit status, and `logs` still prints their output, "
-        "until another workload uses the name.",
+        "until another workload uses the name, or 100 newer ones have ended.",
     .examples = ps_examples,
     .handler = command_ps};
 
