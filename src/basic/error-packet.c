@@ -39,6 +39,7 @@ int error_unpack(const struct error_packet *packet, size_t length, struct error 
      * returns. The catalogue has the same code as a static string. */
     entry = catalogue_find(packet->code);
     (void)error_set(error, entry ? entry->code : "system", 0, "%s", packet->message);
+    /* Given the number, error_set() would have appended its text a second time. */
     if (error)
         error->number = packet->number;
     return packet->result;

@@ -24,6 +24,7 @@ int error_set(struct error *error, const char *code, int number, const char *for
             free(message);
             message = whole;
         }
+        /* The old message is freed last, because it may be one of the arguments. */
         free(error->message);
         *error = (struct error){.code = code, .number = positive, .message = message};
     }

@@ -29,6 +29,7 @@ static int read_to_end(int fd, struct buffer *buffer)
             continue;
         if (n < 0)
             return -errno;
+        /* Appending nothing allocates the buffer, so an empty file gives "" and not NULL. */
         if (n == 0)
             return buffer_append(buffer, "", 0);
         r = buffer_append(buffer, piece, (size_t)n);
@@ -62,6 +63,8 @@ int file_read(int directory, const char *path, size_t maximum, char **ret_data, 
 int file_read_regular(int directory, const char *name, size_t maximum, char **ret_data,
                       size_t *ret_length)
 {
+    /* The type is only known once the file is open. Without O_NONBLOCK, opening a FIFO would wait
+     * for a writer. */
     CLEANUP(close_fd)
     int fd = openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW | O_NONBLOCK);
     struct stat st;
@@ -128,6 +131,7 @@ int file_write_atomic(int directory, const char *path, const void *data, size_t 
 
 static int open_how(int directory, const char *path, int flags, mode_t mode, uint64_t resolve)
 {
+    /* Unlike open(2), openat2(2) refuses a mode if it creates no file. */
     struct open_how how = {
         .flags = (uint64_t)(unsigned)flags | O_CLOEXEC,
         .mode = (flags & O_CREAT) ? mode : 0,
@@ -211,6 +215,7 @@ static int remove_entry(struct removal *removal, int directory, const char *name
     fd = openat(directory, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &st) < 0)
         return -errno;
+    /* The files of another file system that is mounted here don't belong to the tree. */
     if (st.st_dev != removal->device)
         return -EXDEV;
     r = remove_children(removal, steal_fd(&fd), level + 1);

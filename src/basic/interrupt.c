@@ -86,6 +86,8 @@ static bool limit_has_passed(void)
 {
     if (!limit.function || clock_now_usec() < limit.end)
         return false;
+    /* Progress may have extended the limit. Computing it can take a walk through the snapshot, so
+     * that is only done when the previous one has passed. */
     limit.end = limit.function(limit.context);
     return clock_now_usec() >= limit.end;
 }

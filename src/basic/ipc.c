@@ -56,6 +56,7 @@ static int send_with(int flags, int socket, const struct iovec *parts, size_t pa
         header->cmsg_len = CMSG_LEN(fd_count * sizeof *fds);
         memcpy(CMSG_DATA(header), fds, fd_count * sizeof *fds);
     }
+    /* MSG_NOSIGNAL: the end of the receiver must be an error here, and not a fatal SIGPIPE. */
     do
         sent = sendmsg(socket, &message, MSG_NOSIGNAL | flags);
     while (sent < 0 && errno == EINTR);

@@ -26,6 +26,7 @@ static int run_leaf(void *context)
      * that it has begun, and needs its leaves to do so. It ends them itself. */
     for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++)
         (void)signal(ignored[i], SIG_IGN);
+    /* The time limit was inherited from the parent, which enforces it itself. */
     interrupt_set_limit(NULL, NULL);
     /* The leaf sees the end of its parent on its own socket only if no other process, itself
      * included, has the parent's end open. */

@@ -133,6 +133,7 @@ static void write_line(enum log_level level, const struct log_field *fields, cha
         line.maximum += 2;
         (void)buffer_append(&line, log_form == LOG_JSON ? "}\n" : "\n",
                             log_form == LOG_JSON ? 2 : 1);
+        /* A single write keeps the line together when several processes share the log. */
         (void)!write(STDERR_FILENO, line.data, line.length);
     }
     buffer_done(&line);

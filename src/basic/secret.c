@@ -18,6 +18,7 @@ static bool is_secret_name(const char *name, size_t length)
 
     while (start > 0 && !strchr("-_. ", name[start - 1]))
         start--;
+    /* "key" has to be the whole part: as an ending, it would also match "hotkey". */
     if (length - start == 3 && strncasecmp(name + start, "key", 3) == 0)
         return true;
     for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
@@ -54,6 +55,7 @@ int secret_hide(struct buffer *text, const char *before, const char *argument)
     size_t name = strspn(argument, NAME_CHARACTERS);
     const char *end = NULL, *password;
 
+    /* If another option follows, the first one was a switch, such as --no-password. */
     if (is_option(before) && is_secret_name(before, strlen(before)) && argument[0] != '-')
         return buffer_printf(text, HIDDEN);
     if ((argument[name] == '=' || argument[name] == ':') && is_secret_name(argument, name))

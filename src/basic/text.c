@@ -36,6 +36,7 @@ char *text_vformat(const char *format, va_list arguments)
 {
     char *text = NULL;
 
+    /* vasprintf(3) leaves the pointer undefined after a failure. */
     if (vasprintf(&text, format, arguments) < 0)
         text = NULL;
     return abort_if_null(text);
@@ -150,6 +151,7 @@ char *text_to_utf8(const char *text)
     char *copy = allocate(strlen(text) * strlen(replacement) + 1), *end = copy;
 
     while (*text) {
+        /* No limit is needed: the terminating zero is not valid inside a character. */
         size_t length = utf8_length(text, SIZE_MAX);
 
         if (length > 0) {
