@@ -35,6 +35,7 @@ static const struct mount *find_hierarchy(const struct mount_table *mounts, cons
     for (size_t i = 0; i < mounts->count; i++) {
         const struct mount *mount = &mounts->mounts[i];
 
+        /* The line of version 2, "0::PATH", names no controllers. */
         if (*controllers ? text_equal(mount->type, "cgroup") &&
                                has_all_options(mount->super_options, controllers)
                          : text_equal(mount->type, "cgroup2"))

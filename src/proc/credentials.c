@@ -113,6 +113,7 @@ static int parse_ids(char *value, uint32_t ids[CREDENTIAL_IDS])
 
 static int parse_groups(char *value, struct credentials *credentials)
 {
+    /* Each group takes at least one digit and a blank. */
     uint32_t *list = calloc(strlen(value) / 2 + 1, sizeof *list);
     const char *field;
     size_t count = 0;

@@ -87,7 +87,7 @@ static int seize_process(pid_t pid)
 }
 
 /*
- * Stops a process without a trace. PTRACE_ATTACH would send it a SIGSTOP, which its parent and the
+ * Stops a process unnoticed. PTRACE_ATTACH would send it a SIGSTOP, which its parent and the
  * process itself can notice. PTRACE_SEIZE does not stop the process, and PTRACE_INTERRUPT stops it
  * without a signal.
  *

@@ -29,7 +29,7 @@ static struct part make_part(uint16_t type, uint8_t family, uint16_t subsystem)
 
 void firewall_unblock(const char *table)
 {
-    /* The kernel accepts changes of nftables only between these two. */
+    /* The kernel accepts changes of nftables only between the begin and the end of a batch. */
     struct {
         struct part begin, remove;
         struct nlattr attribute;
@@ -49,6 +49,7 @@ void firewall_unblock(const char *table)
     memcpy(request.name, table, length);
     request.attribute.nla_len = (uint16_t)(sizeof request.attribute + length);
     request.remove.header.nlmsg_len += sizeof request.attribute + NLA_ALIGN(length);
+    /* The end message has to follow the name directly, so it can't be a member of `request`. */
     memcpy(request.name + NLA_ALIGN(length), &end, sizeof end);
     (void)send(fd, &request, sizeof request - sizeof request.name + NLA_ALIGN(length) + sizeof end,
                0);

@@ -39,6 +39,8 @@ static bool is_device_path(const char *name)
 
 static enum mapping_kind path_kind(const char *name)
 {
+    /* The kernel backs these kinds of memory with internal files, which it shows as deleted. So
+     * they come before the tests for devices and deleted files. */
     if (text_equal(name, "/dev/zero" DELETED))
         return MAPPING_SHARED_ANONYMOUS;
     if (text_starts_with(name, "/memfd:"))

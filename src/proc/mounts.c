@@ -31,8 +31,8 @@ static void parse_tag(const char *tag, struct mount *mount)
         mount->unbindable = true;
 }
 
-/* The kubelet has them in /var/lib/kubelet/pods/<uid>/volumes/kubernetes.io~empty-dir/<name>, below
- * whatever directory it works in. */
+/* The kubelet keeps emptyDir volumes in ROOT/pods/<uid>/volumes/kubernetes.io~empty-dir/<name>.
+ * ROOT is usually /var/lib/kubelet, but can be configured. */
 static bool is_in_empty_dir(const char *path)
 {
     return strstr(path, "/kubernetes.io~empty-dir/") != NULL;
@@ -140,6 +140,7 @@ const struct mount *mount_table_find_path(const struct mount_table *table, const
     for (size_t i = 0; i < table->count; i++) {
         const struct mount *mount = &table->mounts[i];
 
+        /* Of several mounts on one mount point, the later one covers the earlier ones. */
         if (is_below_mount_point(path, mount->point) &&
             (!best || strlen(mount->point) >= strlen(best->point)))
             best = mount;
@@ -163,6 +164,8 @@ bool mount_is_pseudo(const struct mount *mount)
 
 void mount_table_find_empty_dirs(struct mount_table *table, const struct mount_table *outside)
 {
+    /* An emptyDir in memory is a whole tmpfs, so its root is "/" and does not show what it is. Only
+     * its mount point outside the container has the kubelet's path. */
     for (size_t i = 0; i < outside->count; i++) {
         const struct mount *volume = &outside->mounts[i];
 

@@ -282,6 +282,7 @@ int process_read(pid_t pid, struct process *ret, struct error *error)
     if (r < 0)
         return r;
     r = process_read_at(directory, ret, error);
+    /* Replaces the message: process_read_at() may have failed before it knew the pid. */
     if (r == -ESRCH)
         return process_error(error, ESRCH, pid, "the status");
     return r;

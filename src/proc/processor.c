@@ -29,8 +29,8 @@ static bool is_listed(const char *name)
 #else
 #define FEATURES_LINE "Features"
 
-/* On arm64, these are the names that programs get from the kernel. One of them is a setting of a
- * timer. */
+/* On arm64, the line lists the hardware capabilities that programs get from the kernel. All of them
+ * count except "evtstrm", which is a setting of the timer and adds no instructions. */
 static bool is_listed(const char *name)
 {
     return !text_equal(name, "evtstrm");

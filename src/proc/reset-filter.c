@@ -9,8 +9,8 @@
 
 enum { FLAGS_OFFSET = 13, FLAG_RESET = 4 }; /* in the header of a TCP packet (RFC 9293) */
 
-/* The most bytes of a packet that pass: all. The number tells this filter from one of the program,
- * which CRIU restores in its place. */
+/* A filter returns how many bytes of a packet to keep, so any large number keeps all. This unusual
+ * one distinguishes our filter from one of the program, which CRIU restores in its place. */
 #define ALL_BYTES 0x57a515ffU
 
 static const struct sock_filter drop_resets[] = {

@@ -164,6 +164,7 @@ int socket_file_find(struct socket_search *search, pid_t pid, int fd, const char
     if (file.path && text_ends_with(file.path, DELETED))
         file.path[strlen(file.path) - strlen(DELETED)] = 0;
     if (file.links > 0) {
+        /* A restore binds to the first name, so the original one is tried first. */
         (void)try_name(search, &file, bound);
         (void)try_name(search, &file, file.path);
         if (!is_search_finished(search, &file))

@@ -135,6 +135,7 @@ static void copy_address(uint8_t to[16], int family, const void *from)
     if (family == AF_INET6) {
         memcpy(to, from, 16);
     } else {
+        /* As ::ffff:a.b.c.d, the address equals the one that an IPv6 peer has for this socket. */
         to[10] = to[11] = 0xff;
         memcpy(to + 12, from, 4);
     }
@@ -591,6 +592,7 @@ static int read_by_netlink(int directory, struct socket_table *table)
     int r = -EAGAIN;
 
     for (int i = 0; i < DUMP_ATTEMPTS && r == -EAGAIN; i++) {
+        /* Each attempt needs a new socket: the old one may have the rest of the aborted dump. */
         CLEANUP(close_fd) int netlink = open_netlink_in_namespace(directory);
 
         socket_table_done(table);
@@ -609,6 +611,8 @@ int socket_table_read(pid_t pid, struct socket_table *ret, struct error *error)
         return r;
     r = read_by_netlink(directory, &table);
     if (r < 0) {
+        /* The kernel may lack sock_diag(7). /proc lists the sockets too, but does not show how unix
+         * sockets are connected. */
         socket_table_done(&table);
         r = read_net_files(directory, &table);
     }

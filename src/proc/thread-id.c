@@ -29,6 +29,7 @@ static int levels_parse(const char *text, struct pid_levels *ret_levels)
 
         if (end == line)
             break;
+        /* A pidfd shows -1 once its process is gone, and 0 if that is outside our pid namespace. */
         if (id <= 0)
             return -ESRCH;
         levels.ids[levels.count++] = (pid_t)id;

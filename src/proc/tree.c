@@ -154,6 +154,7 @@ static int read_tree_once(pid_t root, struct process_tree *ret, struct error *er
     if (r == 0)
         r = tree_add(&tree, &process, error);
     process_done(&process);
+    /* add_children() appends to the array that the loop walks, so it reaches all descendants. */
     if (r == 0 && !children_supported())
         r = add_by_parents(&tree, error);
     else
