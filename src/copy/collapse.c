@@ -16,8 +16,9 @@
 #define PAUSE_MINIMUM ((uint64_t)32 << 20)
 #define PAUSE_MAXIMUM ((uint64_t)1 << 30)
 
-/* Between 0.1 (to clear the memory) and 1.2 (if a host provides it). Processor time is measured,
- * because other programs may interrupt the call. */
+/* A call takes from 0.1 ms per MiB, if the kernel only clears the memory, to 1.2 ms, if the host of
+ * a virtual machine has to provide it first. This is processor time, because other programs may
+ * interrupt the call. */
 static const double slow_msec_per_mib = 0.6;
 
 bool collapse_is_worthwhile(struct collapse_pace *pace, uint64_t size)

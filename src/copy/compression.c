@@ -51,6 +51,7 @@ int compressor_pack(struct compressor *compressor, enum compression method, cons
 
     if (r < 0)
         return r;
+    /* Both libraries fail if the result exceeds `limit`. That only means it saves too little. */
     if (method == COMPRESSION_LZ4) {
         *ret_length =
             (size_t)LZ4_compress_default(data, compressor->output, (int)length, (int)limit);

@@ -193,6 +193,8 @@ int digest_objects(const struct copy_endpoint *source, const uint64_t *sizes, si
                                                  .takes_holes = true,
                                                  .in_order = true};
     CLEANUP(sink_done) struct digest_sink sink = {0};
+    /* A range belongs to one thread. With one block per range, blocks are hashed in parallel and
+     * without a lock, and the result does not depend on the number of threads. */
     struct copy_job job = {.sizes = sizes,
                            .count = count,
                            .source = *source,

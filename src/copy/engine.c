@@ -118,6 +118,7 @@ int copy_run(const struct copy_job *job, struct error *error)
     if (job->buffers.maximum && engine.threads > job->buffers.maximum)
         engine.threads = (unsigned)job->buffers.maximum;
     if (engine.threads > 0) {
+        /* All failures, also those of the threads, are collected in `state`. */
         r = buffers_get(&engine, buffers_wanted(job, engine.threads), &failure);
         if (r < 0)
             copy_state_fail(state, r, &failure);

@@ -200,6 +200,7 @@ static int prepare_target(int fd, uint64_t size, struct error *error)
     CLEANUP(free_ptr) char *path = NULL;
     int number;
 
+    /* The sink skips zeros, so a file that ends with them would otherwise be too short. */
     if (ftruncate(fd, (off_t)size) == 0)
         return 0;
     number = errno;

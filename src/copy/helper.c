@@ -67,6 +67,8 @@ static int child_main(int socket, void *context)
     struct error error = ERROR_INIT;
     int r;
 
+    /* If the disk hangs, this process can't be killed and is left behind. It must not keep the
+     * caller's sockets and locks open then. */
     if (task->directory >= 0)
         fd_close_others(0, (const int[]){socket, task->directory}, 2);
     r = task->work(task->context, task->progress == HELPER_REPORTS ? &progress : NULL, &error);

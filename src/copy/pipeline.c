@@ -225,6 +225,7 @@ static bool pipeline_read(struct pipeline *pipeline)
     piece->left = left < pipeline->state->buffer_size ? left : pipeline->state->buffer_size;
     zeros = known_zeros(pipeline, open, piece->offset, left);
     piece->zero = zeros >= piece->left;
+    /* Such a sink needs no buffer for zeros, so this piece may be larger than its buffer. */
     if (piece->zero && (pipeline->sink.ops->takes_zeros || pipeline->sink.ops->takes_holes))
         piece->left = zeros;
     open->taken += piece->left;
@@ -361,6 +362,7 @@ static void pipeline_move(struct pipeline *pipeline)
     for (;;) {
         while (!pipeline_stopped(pipeline) && pipeline_read(pipeline))
             pipeline_write(pipeline);
+        /* Pending requests use the buffers, so they are awaited even after a failure. */
         if (pipeline->source.pending + pipeline->sink.pending == 0)
             break;
         pipeline_collect(pipeline);

@@ -66,6 +66,8 @@ void copy_state_account(struct copy_state *state, uint64_t bytes, bool reports)
 {
     uint64_t done = atomic_fetch_add(&state->done, bytes) + bytes;
 
+    /* Only one thread reports, so `reported` needs no lock. The last report is left to
+     * copy_state_end(), which knows whether the job has succeeded. */
     if (!reports || done - state->reported < state->step || done >= state->total)
         return;
     state->reported = done;
