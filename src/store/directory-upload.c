@@ -196,6 +196,7 @@ static int sync_parents(const struct directory_upload *upload, struct error *err
     if (fsync(upload->versions) < 0 || fsync(upload->parent) < 0 || fsync(upload->root) < 0)
         return report_write_error(error, errno, "sync the directories above",
                                   upload->upload.version);
+    /* The store itself may be new. But its parent need not be readable, so this may fail. */
     if (above >= 0)
         (void)fsync(above);
     return 0;

@@ -118,6 +118,8 @@ static int lock_shared(int versions, const char *version)
 
     if (fd < 0)
         return fd;
+    /* Only a deletion takes the exclusive lock. Other errors are ignored, because some file systems
+     * have no locks. */
     if (!snapshot_lock(fd, LOCK_SH | LOCK_NB) && errno == EWOULDBLOCK)
         return -ENOENT;
     /* The lock may have come too late, so the name may refer to another directory by now, or to

@@ -127,6 +127,7 @@ static void choose_versions(const struct snapshot_entry *versions, size_t count,
 
         if (entry->state != SNAPSHOT_COMPLETE && !entry->orphaned)
             continue;
+        /* A snapshot whose group is incomplete must not displace one that can be restored. */
         newer += !entry->orphaned;
         if (recent)
             continue;
@@ -177,6 +178,7 @@ static bool *find_oldest(const struct snapshot_list *list, bool *chosen)
     size_t oldest = list->count;
 
     for (size_t i = 0; i < list->count; i++) {
+        /* The dates are in UTC and have a fixed width, so they sort as texts. */
         if (chosen[i] && (oldest == list->count ||
                           strcmp(list->entries[i].created, list->entries[oldest].created) < 0))
             oldest = i;

@@ -56,6 +56,7 @@ int group_check_snapshots(struct store *store, const struct group_record *record
             error_move(error, &own);
             return error_wrap(error, r, "Snapshot %s@%s of the group", id, version);
         }
+        /* The number of a deleted version can be used again, so the session has to match, too. */
         if (r < 0 ||
             !text_equal(json_member_text(json_object_get(manifest->json, "group"), "session"),
                         record->session))

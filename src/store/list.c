@@ -173,6 +173,7 @@ static int describe_entry(struct store *store, struct snapshot_entry *entry, str
         if (r == 0)
             r = group_check_snapshots(store, &group, error);
         entry->orphaned = r < 0 && error_is(error, "group-incomplete");
+        /* Garbage collection also removes orphaned snapshots, and needs their age. */
         if (r == 0 || entry->orphaned)
             entry->created = text_copy(manifest->created);
     } else if (store->ops->stat(version, NULL, &size, NULL) == 0) {

@@ -143,7 +143,7 @@ int scratch_make(int parent, const char *text)
 
 bool scratch_locks_reach_all(int fd)
 {
-    /* Those that one machine uses, and CephFS, whose server has the locks. */
+    /* Local file systems, and CephFS, whose locks are managed by the server. */
     static const uint32_t types[] = {EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC,       BTRFS_SUPER_MAGIC,
                                      F2FS_SUPER_MAGIC, BCACHEFS_MAGIC,        ZFS_MAGIC,
                                      TMPFS_MAGIC,      OVERLAYFS_SUPER_MAGIC, CEPH_SUPER_MAGIC};
@@ -180,6 +180,7 @@ enum scratch_owner scratch_claim(int versions, const char *text, const struct sc
     if (name->kind == SCRATCH_TRASH && !scratch_locks_reach_all(fd) && is_recent(fd))
         return SCRATCH_READ;
     if (snapshot_lock(fd, LOCK_EX | LOCK_NB)) {
+        /* Getting the lock proves nothing if the locks of other machines are not visible here. */
         if (!here && name->kind == SCRATCH_STAGING && !scratch_locks_reach_all(fd))
             return SCRATCH_UNKNOWN;
         *ret_lock = steal_fd(&fd);

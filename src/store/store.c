@@ -102,6 +102,7 @@ const char *store_name(const struct store *store)
 
 const char *store_staging_directory(const struct store *store)
 {
+    /* Only remote stores have `put`. In others, a snapshot is written in the store itself. */
     return store->ops->put ? store->scratch : store->name;
 }
 

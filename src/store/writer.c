@@ -210,6 +210,7 @@ static int send_file(const struct snapshot_writer *writer, const struct sealed_f
 
     if (fd < 0)
         return error_set(error, "snapshot-read", fd, "Can't read '%s'", file->path);
+    /* An empty file also needs one call, which creates it in the store. */
     do {
         size_t part = size - offset < STORE_PART_BYTES ? (size_t)(size - offset) : STORE_PART_BYTES;
         ssize_t n = pread(fd, buffer, part, (off_t)offset);
