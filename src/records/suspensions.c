@@ -138,6 +138,7 @@ int suspension_begin(int directory, struct error *error)
 
 int suspension_end(int directory, struct error *error)
 {
+    /* The record is kept as a draft, because it names the files that still have to be removed. */
     return rename_record(directory, SUSPENSION_RECORD, DRAFT, error);
 }
 

@@ -93,8 +93,9 @@ bool workload_is_saved(const struct workload *workload)
     return workload->saved && !snapshot_is_deleted(workload);
 }
 
-/* Whether the workload is saved in this store. A store may have several paths, and at the recorded
- * one another file system may be mounted now. File systems have inode numbers in common. */
+/* Whether the workload is saved in this store. Comparing paths is not enough: a store may have
+ * several, and another file system may be mounted at the recorded one now. Devices are compared
+ * too, because inode numbers are unique only within a file system. */
 static bool is_saved_in(const struct workload *workload, const char *store)
 {
     struct stat recorded, given;
@@ -136,6 +137,8 @@ static int lock_ended(int lock, const char *name, struct error *error)
     int refused = 0;
 
     while (flock(lock, LOCK_EX | LOCK_NB) < 0) {
+        /* If a shared lock is granted, only workload_alive() was in the way. That does not count as
+         * an attempt. */
         if (flock(lock, LOCK_SH | LOCK_NB) == 0)
             (void)flock(lock, LOCK_UN);
         else if (++refused == LOCK_ATTEMPTS)
@@ -259,6 +262,8 @@ static int try_claim(const char *state, const char *name, const struct workload_
         return r;
     if (!has_lock(state, name, lock))
         return -EAGAIN;
+    /* The record of a saved workload must not be overwritten. It moves away together with its lock,
+     * so the claim starts again. */
     if (is_saved(state, name, origin)) {
         r = rename_saved(state, name, error);
         return r < 0 ? r : -EAGAIN;
@@ -421,7 +426,7 @@ int workload_load_living(const char *state, const char *name, struct workload *r
 int workload_check_root(const struct workload *workload, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
-    size_t other = 1; /* behind the supervisor */
+    size_t other = 1; /* index 0 is the supervisor */
 
     if (workload->root > 0)
         return 0;
