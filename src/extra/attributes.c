@@ -94,7 +94,8 @@ static void read_affinity(pid_t tid, const struct usual_cpus *usual, json_t *ent
 {
     cpu_set_t set;
 
-    /* The set of the control group is that of the source's machine. The target has its own. */
+    /* Only a choice of the program is saved. Processors that come from the control group or the
+     * machine say nothing about those of the target. */
     if (sched_getaffinity(tid, sizeof set, &set) == 0 && !CPU_EQUAL(&set, &usual->ours) &&
         !CPU_EQUAL(&set, &usual->group)) {
         CLEANUP(free_ptr) char *text = format_cpus(&set);
@@ -105,6 +106,7 @@ static void read_affinity(pid_t tid, const struct usual_cpus *usual, json_t *ent
 
 static void read_slack(pid_t tid, json_t *entry)
 {
+    /* /proc/PID/task/TID lacks this file. But /proc/TID exists, although it is not listed. */
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/timerslack_ns", (int)tid);
     CLEANUP(free_ptr) char *text = NULL;
     uint64_t slack;
@@ -247,7 +249,8 @@ static int apply_cpus(pid_t tid, const char *text)
     if (!parse_cpus(text, &wanted) || sched_getaffinity(tid, sizeof here, &here) < 0)
         return -EINVAL;
     CPU_AND(&both, &wanted, &here);
-    /* Where some are missing, the others could be too few, so the thread may run anywhere. */
+    /* If some of the chosen processors are not available here, the rest could be too few. The
+     * thread then keeps all that it has. */
     if (!CPU_EQUAL(&both, &wanted))
         return 0;
     return sched_setaffinity(tid, sizeof wanted, &wanted) < 0 ? -errno : 0;

@@ -106,6 +106,7 @@ static bool may_be_read(const struct save *save, const struct statx *st)
 static int save_object(struct save *save, int directory, const char *path, const struct statx *st,
                        struct error *error)
 {
+    /* With the final slash, /tmp itself counts as temporary, and not only what is in it. */
     CLEANUP(free_ptr) char *whole = text_format("/%s/", path);
 
     if (json_object_set_new_nocheck(save->saved, path, json_true()) < 0)

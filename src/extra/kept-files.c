@@ -270,6 +270,7 @@ static void remove_unused(int directory, const char *name, const struct stat *ma
 
 void kept_files_remove(const struct kept_files *files, int root)
 {
+    /* In reverse order of creation, so that a directory is emptied before it is removed. */
     for (size_t i = files->count; i-- > 0;) {
         const struct kept_file *file = &files->files[i];
         CLEANUP(close_fd) int directory = kept_file_open_parent(root, file->path);

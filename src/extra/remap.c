@@ -82,6 +82,8 @@ static json_t *choose_names(const struct remap_request *request, char **names)
         if ((*name)[0] != '/' || !text_starts_with(remap_name(*name), LINK_REMAP_PREFIX) ||
             (request->skip && text_starts_with(*name, request->skip)))
             continue;
+        /* An existing name is preferred, because a new link stays among the user's files until the
+         * snapshot is deleted. */
         kept = find_sibling(request->prefix, *name);
         if (!kept)
             kept = find_unused_name(request, *name);
@@ -101,7 +103,8 @@ static int create_links(const struct remap_request *request, const json_t *list,
     json_t *ours = json_array();
     int r = 0;
 
-    /* CRIU before 4.1 names the table by a process id. Later snapshots may have the same one. */
+    /* A listed firewall table is removed with the snapshot. CRIU before 4.1 names it by a process
+     * id, so a later snapshot may have a table of the same name. Such a name is not listed. */
     if (request->firewall &&
         strspn(request->firewall, FIREWALL_PREFIX "0123456789") != strlen(request->firewall))
         (void)json_array_append_new(ours, json_string(request->firewall));
@@ -179,6 +182,7 @@ void remap_remove_links(const json_t *list)
         const json_t *entry = json_array_get(list, i);
         const char *path = json_member_text(entry, "path");
 
+        /* CRIU's names are not unique: another checkpoint may use this one for another file. */
         if (text_starts_with(remap_name(path), LINK_REMAP_PREFIX) &&
             is_same_file(json_member_text(entry, "kept"), path))
             (void)unlink(path);

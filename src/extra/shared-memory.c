@@ -259,6 +259,7 @@ int shared_memory_save(int from, int snapshot, uint64_t *ret_bytes, struct error
     save.entries = json_array();
     save.seen = json_object();
     r = save_directory(&save, copy, "", 0, error);
+    /* /dev/shm itself exists at a restore, and only gets an entry for its extended attributes. */
     if (r == 0)
         r = save_entry(&save, from, "", ".", 0, error);
     if (r == 0 && json_array_size(save.entries) > 0)
@@ -377,6 +378,7 @@ static int set_file_attributes(int to, const char *path, uid_t uid, gid_t gid, c
     /* The owner comes first, because its change clears the setuid and setgid bits. */
     if (fchown(fd, uid, gid) < 0 || fchmod(fd, mode) < 0 || futimens(fd, times) < 0)
         return -errno;
+    /* This comes last, because a change of the owner also removes file capabilities. */
     return xattrs_apply(fd, entry);
 }
 

@@ -134,6 +134,7 @@ int socket_groups_read(int fd, int family, const struct multicast_groups *groups
             getsockopt(fd, option_level_of_family(group->family), MCAST_MSFILTER, &filter,
                        &length) < 0)
             continue;
+        /* A restore only creates plain memberships, which are filters that exclude no source. */
         if (filter.gf_numsrc > 0 || filter.gf_fmode != MCAST_EXCLUDE)
             return -EOPNOTSUPP;
         (void)inet_ntop(group->family, &group->address, text, sizeof text);

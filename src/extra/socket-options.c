@@ -331,6 +331,7 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
     bool connected = kind && is_connected(fd, kind);
 
     for (size_t i = 0; kind && i < OPTIONS; i++) {
+        /* Restoring IP_TOS changes SO_PRIORITY, so then even its default has to be saved. */
         bool overwritten =
             text_equal(options[i].name, "SO_PRIORITY") && json_object_get(values, "IP_TOS");
         struct option_value value;
@@ -347,6 +348,7 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
             (!overwritten && is_same_value(&value, &kind->default_values[i])) ||
             is_computed_segment_size(&options[i], &value))
             continue;
+        /* A value that fills the buffer may have been truncated. */
         if (options[i].use == UNSUPPORTED || value.length == VALUE_MAXIMUM) {
             *ret_lost = options[i].name;
             json_decref(values);

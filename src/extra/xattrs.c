@@ -18,6 +18,7 @@ static bool is_security_label(const char *name)
 
 int xattrs_read(int directory, const char *file, int maximum, json_t *entry)
 {
+    /* Before Linux 6.13, no call reads attributes relative to a directory descriptor. */
     CLEANUP(free_ptr) char *path = text_format("/proc/self/fd/%d/%s", directory, file);
     char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
     ssize_t length = llistxattr(path, names, sizeof names);
@@ -70,6 +71,7 @@ int xattrs_apply(int fd, const json_t *entry)
         char name[XATTR_NAME_MAX + 1] = "", value[XATTR_SIZE_MAX];
         int size = text_decode_hex(json_string_value(text), value, sizeof value);
 
+        /* xattrs_read() never saves a label, so a snapshot with one has been tampered with. */
         if (size < 0 || text_decode_hex(key, name, XATTR_NAME_MAX) < 0 || is_security_label(name))
             return -EBADMSG;
         if (fsetxattr(fd, name, value, (size_t)size, 0) < 0)
