@@ -170,6 +170,7 @@ static int prepare_command(const struct workload_request *request,
     /* In a pid namespace, the root process gives the terminal to the command. */
     if (request->mode == WORKLOAD_HOST_PIDS && stdio->kind == STDIO_PTY)
         (void)ioctl(0, TIOCSCTTY, 0);
+    /* Before the change of user: without no_new_privs, a filter needs CAP_SYS_ADMIN. */
     *step = START_IO_URING;
     r = request->allow_io_uring ? 0 : disable_io_uring();
     if (r < 0)
@@ -231,6 +232,7 @@ static int execute_command(void *context)
     arguments[1] = number;
     memcpy(arguments + 2, request->command, count * sizeof *arguments);
     if (r == 0 && request->mode == WORKLOAD_OWN_PIDS) {
+        /* The root process executes the command, and has to report if that fails. */
         (void)fd_set_inherited(error_fd, true);
         (void)execv(SUPERVISOR_ROOT_PROCESS, arguments);
     } else if (r == 0) {
@@ -451,6 +453,7 @@ static int start_and_record(const struct workload_request *request, int director
         r = fault_point("run-record", error);
     if (r == 0)
         r = workload_save(directory, workload, error);
+    /* Until this step, the workload ends with this process. So none is left without a record. */
     if (r == 0)
         r = supervisor_release(supervisor, begun.root, error);
     return r;
@@ -474,7 +477,7 @@ static int check_directory(const struct workload_request *request, struct error 
 int workload_start(const struct workload_request *request, struct workload *ret_workload,
                    struct supervisor *ret_supervisor, struct error *error)
 {
-    /* The record of that workload may get another name next. */
+    /* Read first: workload_claim() renames the record of a saved workload of this name. */
     CLEANUP(free_ptr) char *firewall = find_former_firewall(request);
     CLEANUP(close_fd) int directory = -1, lock = -1;
     struct supervisor supervisor = SUPERVISOR_INIT;
@@ -502,8 +505,8 @@ int workload_start(const struct workload_request *request, struct workload *ret_
             (void)renameat(directory, "log.previous", directory, "log");
         return error_wrap(error, r, "Can't start %s", request->name);
     }
-    /* Clients of that workload would wait for a restore. Now they learn that their connections are
-     * gone. */
+    /* Clients of the former workload would wait for its restore. Without its firewall table, they
+     * learn that their connections are gone. */
     if (firewall)
         firewall_unblock(firewall);
     *ret_workload = workload;

@@ -78,9 +78,9 @@ static bool kill_until_ended(int supervisor, const struct workload *workload)
     return has_ended_within(supervisor, KILL_TIMEOUT_MSEC);
 }
 
-/* Waits for the end of the command. Processes that it leaves behind get half of the time to end, as
- * it may have asked them, and then a SIGTERM of their own: some programs end at once at a second
- * one. Returns whether all have ended in time. */
+/* Sends SIGTERM to the command and waits for it. Processes that it leaves behind get their own
+ * SIGTERM only after half of the timeout: the command may have sent them one, and some programs
+ * skip their cleanup at the second. Returns whether all have ended in time. */
 static bool end_politely(int supervisor, const struct workload *workload, unsigned timeout_msec)
 {
     CLEANUP(close_fd)

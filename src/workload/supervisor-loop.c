@@ -252,6 +252,7 @@ _Noreturn void supervisor_run(struct supervisor_loop *loop)
         supervisor_end_all(loop);
     reap_ended(loop);
     for (;;) {
+        /* There is one buffer for input, so no message is read until that is empty. */
         const bool writing = loop->input_length > 0 && loop->master >= 0;
         struct pollfd waits[] = {
             {.fd = signals, .events = POLLIN},

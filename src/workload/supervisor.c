@@ -32,6 +32,7 @@ static int open_null_stdio(void)
         if (dup2(null, fd) < 0)
             return -errno;
     }
+    /* If a standard descriptor was closed, open(2) has returned it, and it must stay open. */
     if (null <= 2)
         (void)steal_fd(&null);
     return 0;
@@ -109,6 +110,7 @@ static int begin_workload(const struct supervisor_plan *plan, struct supervisor_
         r = prepare_stdio(plan, &stdio, loop, error);
     if (r == 0)
         r = plan->begin(&stdio, plan->context, &begun, error);
+    /* The child has its own copies. With these open, the output would never reach its end. */
     close_fd(&stdio.terminal);
     close_fd(&stdio.pipe);
     loop->log = stdio.log;
@@ -185,6 +187,7 @@ int supervisor_start(const struct supervisor_plan *plan, struct supervisor *ret_
     r = supervisor.pid < 0 ? error_set(error, errno == EPERM ? "not-root" : "namespace-setup",
                                        errno, "Can't create namespaces for the workload")
                            : 0;
+    /* With this end open here, the wait below would not notice that the supervisor has died. */
     close_fd(&far);
     if (r == 0)
         r = supervisor_receive_begun(supervisor.socket, ret_begun, error);
@@ -227,6 +230,7 @@ int supervisor_directory_open(int process)
 
 void supervisor_done(struct supervisor *supervisor)
 {
+    /* A supervisor that was not released takes this as the order to kill its workload and end. */
     close_fd(&supervisor->socket);
     if (supervisor->pid > 0 && !supervisor->released)
         (void)child_wait(supervisor->pid, CHILD_WAIT_FOREVER, NULL);
