@@ -145,6 +145,8 @@ int container_choose(const struct container_list *list, const char *text, const 
             return 0;
         }
     }
+    /* A restarted container leaves ended ones of the same name behind. They must not make the name
+     * ambiguous, so they only serve for a better message. */
     if (count_matches(list, text, MATCH_NAME_OF_ENDED, &index) > 0)
         return record_not_running(&list->containers[index],
                                   "no container of that name has a process", error);

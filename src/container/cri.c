@@ -415,6 +415,7 @@ static int add_pod_address(const struct runtime *runtime, const char *text, char
 {
     unsigned char binary[sizeof(struct in6_addr)];
 
+    /* protobuf decodes a missing address as an empty string. */
     if (!*text)
         return 0;
     if (*count >= ADDRESSES_MAXIMUM ||
@@ -448,6 +449,7 @@ static int read_pod_status(struct runtime *runtime, struct container *container,
     int r;
 
     container->pod_addresses = allocate((ADDRESSES_MAXIMUM + 1) * sizeof *container->pod_addresses);
+    /* The annotations may name the sandbox if the verbose status did not. */
     record_fill_names(container);
     if (!container->sandbox_id)
         return 0;
@@ -496,5 +498,6 @@ int runtime_find(struct runtime *runtime, const char *text, struct container *re
 
     if (r == 0)
         r = container_choose(&list, text, runtime->socket, &index, error);
+    /* The list has neither the process nor the spec. Only the verbose status has them. */
     return r == 0 ? read_running_container(runtime, list.containers[index].id, ret, error) : r;
 }

@@ -34,6 +34,8 @@ static int find_at_sockets(const char *text, struct container *ret, struct buffe
         if (r == 0)
             return 0;
         missing = error_is(&own, "container-missing");
+        /* A "container-" error means that this runtime has answered, for example that the container
+         * has ended. "Not found" would hide that. */
         if (!missing && (r == -EINTR || text_starts_with(own.code, "container-"))) {
             error_move(error, &own);
             return r;

@@ -131,14 +131,16 @@ void container_gate_answer(int gate, const struct exec_gate_rule *rule)
     _Alignas(struct fanotify_event_metadata) char events[4096];
 
     for (;;) {
-        /* read(2) fails for a single program, whose start the kernel has refused by then. */
+        /* An error of read(2) concerns only one program, whose start the kernel has refused. So the
+         * loop continues. */
         ssize_t length = read(gate, events, sizeof events);
         const struct fanotify_event_metadata *event = (const void *)events;
 
         for (; length > 0 && FAN_EVENT_OK(event, length); event = FAN_EVENT_NEXT(event, length)) {
             struct fanotify_response response = {.fd = event->fd, .response = FAN_ALLOW};
 
-            /* The answer refers to the descriptor, so it stays open until the answer is written. */
+            /* A program that has to wait gets no answer; it starts when the last descriptor of the
+             * gate is closed. `event->fd` stays open, because its number identifies the event. */
             if (event->fd < 0 || has_to_wait(rule, event->pid))
                 continue;
             (void)!write(gate, &response, sizeof response);

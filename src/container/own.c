@@ -38,6 +38,7 @@ int own_container_prepare(const char *scratch, struct error *error)
      * Without it the scratch file system would also appear in the container. */
     if (unshare(CLONE_NEWNS) < 0 || mount("none", "/", NULL, MS_REC | MS_SLAVE, NULL) < 0)
         return error_set(error, "own-privileges", errno, "Can't create a mount namespace");
+    /* This check expects another mount namespace than the container's, so it can't come first. */
     if (!own_container_is_first(OWN_CONTAINER_FIRST))
         return error_set(error, "target-unfit", EINVAL,
                          "This program doesn't run in a container, or can't see its first process");

@@ -229,6 +229,7 @@ static pid_t next_process(struct process_scan *scan)
             ends++;
             seekdir(scan->directory, scan->last_pid + 1 + scan->offset_of_pids);
         } else if (text_to_int(entry->d_name, &pid) == 0) {
+            /* The offset of a process in /proc is its pid plus a constant of the kernel. */
             if (scan->last_pid && !scan->offset_of_pids)
                 scan->offset_of_pids = scan->next_offset - pid;
             scan->next_offset = telldir(scan->directory);

@@ -147,7 +147,7 @@ static int read_container_mounts(struct container_view *view, struct error *erro
         struct mount *mount = &view->mounts.mounts[i];
 
         view->roles[i] = classify_mount(mount, &outside);
-        /* Pods often have one at /dev/shm, which is saved like memory. */
+        /* Pods often have an emptyDir at /dev/shm. That one is saved as a whole, like memory. */
         mount->empty_dir = mount->empty_dir && view->roles[i] == MOUNT_VOLUME;
     }
     outside_mounts_done(&outside);
@@ -166,6 +166,7 @@ static int read_id_map(int process, const char *name, struct id_map *ret_map, st
 
     if (r < 0)
         return error_set(error, "container-view", r, "Can't read the container's %s", name);
+    /* No line is shorter than the six bytes of "0 0 1\n". */
     ranges = calloc(strlen(text) / 6 + 1, sizeof *ranges);
     if (!ranges)
         return error_set(error, "out-of-memory", ENOMEM, "Can't read the container's %s", name);
