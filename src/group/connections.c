@@ -19,7 +19,9 @@ static int add_connection_end(int images, const struct saved_socket *socket, jso
     int r = saved_stream_read(images, inode, &stream, &image, &received, error);
 
     if (r < 0)
-        return r == -ENOENT ? 0 : r; /* --tcp close */
+        return r == -ENOENT ? 0 : r; /* with --tcp close, CRIU saves no stream */
+    /* "peer" is the key of the other end. CRIU's send sequence is that of the end of the send
+     * queue, which has all unacknowledged bytes, the unsent ones last. */
     r = json_object_set_new(ends, key,
                             json_pack("{ss++ sI ss sI sI sI}", "peer", remote, " ", local, "inode",
                                       (json_int_t)inode, "address", address, "acknowledged",

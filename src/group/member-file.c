@@ -59,6 +59,7 @@ static int replace_member_file(const struct group_directory *directory, unsigned
     if (fd < 0)
         return fd;
     r = file_write_all(fd, text, strlen(text));
+    /* NFS may report a failed write only when the file is closed. */
     if (close(fd) < 0 && r == 0)
         r = -errno;
     if (r == 0 && renameat(path.group, temporary, path.group, name) < 0)
@@ -103,6 +104,7 @@ void member_file_remove(const struct group_directory *directory, unsigned rank, 
 
     if (path.group < 0)
         return;
+    /* A member of a newer session may have replaced the file. */
     if (json_equal(json_object_get(state, "token"), token))
         (void)unlinkat(path.group, name, 0);
     if (unlinkat(path.groups, directory->name, AT_REMOVEDIR) == 0)

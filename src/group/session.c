@@ -48,7 +48,8 @@ static void remove_own_file(const struct group *group)
                        json_object_get(group->state, "token"));
 }
 
-/* Without this process, the workloads of the others would stay frozen until their time limit. */
+/* Removes the file of a member that was killed. Otherwise the workloads of the other members would
+ * stay frozen until their time limit. */
 static int guard_membership(int socket, void *context)
 {
     const struct group *group = context;
@@ -179,6 +180,7 @@ int group_join(const struct group_request *request, struct group **ret_group, st
     (void)json_object_set_new(group->state, "token",
                               json_sprintf("%016llx%016llx", random[0], random[1]));
     (void)directory_create_all(request->store, 0700); /* the first write reports a failure */
+    /* The guard starts before the file exists, so this process may be killed at any time. */
     r = leaf_start(guard_membership, group, LEAF_OUTLIVES_PARENT, &group->guard, error);
     if (r == 0)
         r = await_members(group, request->timeout_seconds, error);
@@ -224,6 +226,7 @@ static int read_member_value(const struct group *group, unsigned rank, json_t *v
                          "Member %u of the group was killed or has started again", rank);
     if (step < group->step)
         return left ? report_member_failure(group, rank, left, error) : 0;
+    /* A member can be at most one exchange ahead, because it waits there for this one. */
     (void)json_array_set(values, rank,
                          json_object_get(state, step == group->step ? "value" : "previous"));
     return 1;
@@ -239,6 +242,7 @@ static int check_withdrawals(const struct group *group, struct error *error)
 
         if (json_object_get(left, "code")) {
             (void)report_member_failure(group, rank, left, error);
+            /* Not -ECANCELED, which promises that the exchange has failed for all members. */
             return -EIO;
         }
     }
@@ -294,7 +298,8 @@ int group_exchange(struct group *group, json_t *value, unsigned timeout_seconds,
     return r;
 }
 
-/* A new session would replace this member's file before the others have read it. */
+/* Waits a moment for the other members to leave. If this one joined a new session at once, it would
+ * replace its file before they have read it. */
 static bool await_departures(const struct group *group)
 {
     uint64_t begun = clock_now_usec();
@@ -324,6 +329,8 @@ void group_leave(struct group *group, const struct error *failure)
     (void)json_object_set_new(
         group->state, "left",
         json_pack("{ss* ss*}", "code", failure ? failure->code : NULL, "message", message));
+    /* Without `own`, the file may belong to a newer session and must not be overwritten. If the
+     * write fails, a missing file also shows the others that this member has gone. */
     if (own && write_own_state(group, NULL) < 0)
         remove_own_file(group);
     /* A member that is late reads the reason afterwards, and then removes the files. */
