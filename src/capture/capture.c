@@ -158,6 +158,7 @@ static int commit_end_of_source(struct capture *capture, struct criu_session *se
 
     if (r < 0)
         return r;
+    /* Recorded before the source is killed, because this process may be killed right after it. */
     if (capture->source.workload)
         record_snapshot_of_workload(capture, reference);
     r = capture_gpus_commit(&capture->gpus, error);
@@ -390,8 +391,8 @@ static int lock_gpus(struct capture *capture, struct error *error)
     if (capture->request->leave_running)
         cuda_group_warm_up(&capture->gpus.group);
     r = capture_device_memory_prepare(capture, error);
-    /* This process lives until the snapshot is complete. It must not inherit descriptors of device
-     * memory, because they would keep what the source frees. */
+    /* The checksum helper lives until the snapshot is complete. It starts before descriptors of
+     * device memory are open here: inherited ones would keep memory that the source frees. */
     if (r == 0)
         r = start_checksums(capture, error);
     if (r == 0)

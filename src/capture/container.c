@@ -131,6 +131,7 @@ int capture_container_find(const struct capture_request *request, struct capture
 
 static uint64_t sum_changed_files(int upper)
 {
+    /* Without the final "/.", FTS_PHYSICAL would stop at the link in /proc. */
     CLEANUP(free_ptr) char *path = text_format("/proc/self/fd/%d/.", upper);
     char *paths[] = {path, NULL};
     uint64_t deadline = clock_now_usec() + SIZE_TIMEOUT_USEC, bytes = 0;
@@ -309,6 +310,7 @@ static int add_required_path(json_t *required, const char *path)
     while (r == 0 && *name && !json_object_get(required, name)) {
         char *slash = strrchr(name, '/');
 
+        /* "nocheck", because a path need not be valid UTF-8. */
         r = json_object_set_new_nocheck(required, name, json_true());
         *(slash ? slash : name) = 0;
     }

@@ -83,7 +83,8 @@ int capture_device_memory_start(struct capture *capture, struct error *error)
             continue;
         source->inner = capture_source_inner_pid(&capture->source, process);
         memory->pids[memory->count] = process->pid;
-        /* This process keeps a copy of it, so the memory exists even if the other one is killed. */
+        /* The capture keeps its own descriptor of the vault, so the memory survives if another
+         * process that has one is killed. */
         r = cuda_group_get_memory_fd(group, i, &source->vault, error);
         memory->count += r == 0;
     }

@@ -104,6 +104,7 @@ static int save_container_extra_state(struct capture *capture, struct error *err
 
     if (r == 0)
         r = capture_save_files(capture, error);
+    /* CRIU's links to deleted files have to be in the archives, so they are only removed now. */
     capture_container_remove_links(capture->snapshot.images, capture->source.container->view.root);
     return r;
 }
@@ -112,6 +113,7 @@ static int save_workload_extra_state(struct capture *capture, struct error *erro
 {
     const struct capture_source *source = &capture->source;
     bool private_shm = capture_source_has_private_shm(source);
+    /* This comes first: capture_save_files() needs the names that are chosen here. */
     int r = save_deleted_files(capture, private_shm, error);
 
     if (r == 0)
@@ -140,6 +142,7 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
 {
     int r = fault_point("capture-extra-state", error);
 
+    /* The tree was read while it still ran. Now it has the processes that CRIU has saved. */
     if (r == 0)
         r = capture_source_update_tree(&capture->source, error);
     if (r < 0)

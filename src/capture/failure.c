@@ -35,7 +35,8 @@ static bool process_ends_soon(const struct process_tree *tree)
 
 bool capture_failure_is_transient(const struct capture *capture, const struct error *error)
 {
-    /* A source that continues gets its GPU memory back after that, which can fail. */
+    /* Returning the GPU memory to the source can fail although the snapshot is published. Another
+     * attempt would then create a second snapshot. */
     if (snapshot_writer_is_published(capture->snapshot.writer))
         return false;
     return error_is(error, "cuda-thread-blocked") || error_is(error, "cuda-plugin-failed") ||

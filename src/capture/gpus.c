@@ -24,6 +24,7 @@ int capture_gpus_find(const struct capture_source *source, struct capture_gpus *
      * needs this variable. */
     if (text_equal(getenv("STASIS_CUSTOM_STORAGE"), "1"))
         device_path_use_storage();
+    /* Registered last, so that it is preferred. */
     device_path_use_direct();
     return cuda_group_find(&gpus->group, pids, tree->count, error);
 }
@@ -126,8 +127,8 @@ static void fill_preflight_request(const struct cuda_group *group,
             device_path_at(group->processes[i].path) == &device_path_staged;
 }
 
-/* A process has the devices of all GPUs open that it can see. Those without its memory needn't be
- * touched. */
+/* A process opens the devices of all GPUs that it can see, so only its memory shows which ones it
+ * uses. Open devices count only if the driver reports no memory at all. */
 static void record_gpus_with_memory(struct capture_gpus *gpus, const struct cuda_devices *devices)
 {
     bool known = false;
@@ -165,8 +166,9 @@ int capture_gpus_describe(struct capture_gpus *gpus, const struct capture_source
     return 0;
 }
 
-/* A process that starts has no such memory when its path is chosen. If it gets some before its GPU
- * is locked, perhaps from another process, the driver would save it, but could not restore it. */
+/* A process that is still starting has no device memory yet, and so gets the path "staged". If it
+ * gets some before its GPU is locked, perhaps from another process, the driver would save that
+ * memory but could not restore it. */
 int capture_gpus_check_paths(const struct cuda_group *group, struct error *error)
 {
     for (size_t i = 0; i < group->count; i++) {

@@ -47,7 +47,8 @@ int capture_group_join(struct capture *capture, struct error *error)
     return r < 0 ? r : delete_incomplete_version(request, error);
 }
 
-/* Sealed bytes extend the time limit, because the members share the speed of the store. */
+/* The time limit grows with the size of the snapshot, because all members write to one store and
+ * share its speed. */
 static int exchange_with_group(const struct capture *capture, json_t *value, json_t **ret_values,
                                struct error *error)
 {
@@ -143,6 +144,7 @@ int capture_group_idle_gpus(struct capture *capture, struct error *error)
     if (!capture->group.session)
         return 0;
     all = allocate(sizeof *all);
+    /* The first exchange admits no calls, and shows how many processes the group has. */
     r = exchange_idle_states(capture, all, error);
     rendezvous = rendezvous_new(all->count);
     while (r == 0 && !rendezvous_continue(rendezvous, all->idle, all->calls)) {
@@ -195,6 +197,7 @@ int capture_group_commit(struct capture *capture, struct error *error)
     struct capture_group *group = &capture->group;
     int r = capture_group_barrier(capture, error);
 
+    /* After any result but -ECANCELED, another member may have gone on to end its source. */
     group->voted = r != -ECANCELED;
     if (r < 0 && group->voted) {
         CLEANUP(free_ptr) char *cause = text_copy(error->message);

@@ -31,6 +31,7 @@ static int select_memory(struct capture *capture, struct error *error)
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     CLEANUP(free_ptr) struct memory_process *processes = NULL;
     size_t count = 0;
+    /* source.tree is from before the freeze, and processes may have started or ended since. */
     int r = process_tree_read(capture->source.root, &tree, error);
 
     if (r < 0)

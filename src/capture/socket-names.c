@@ -21,6 +21,7 @@ static bool has_socket_path(const struct saved_socket *socket)
     const ProtobufCBinaryData *name =
         socket->role == ROLE_UNIX ? &socket->entry->unix_socket->name : NULL;
 
+    /* An abstract name begins with a zero byte, and has no file that could be renamed. */
     return name && name->len > 0 && name->data[0] != 0;
 }
 

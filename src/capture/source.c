@@ -293,6 +293,7 @@ int capture_source_wait_for_end(const struct capture_source *source, struct erro
         const struct process supervisor = {.pid = source->workload->supervisor,
                                            .start_time = source->workload->supervisor_start};
 
+        /* The supervisor has the lock of the name, which a restore may claim right away. */
         (void)wait_for_process_end(&supervisor, END_TIMEOUT_MSEC);
     }
     return fault_point("source-ended", error);

@@ -52,6 +52,7 @@ static bool has_plain_root(const struct inspected *inspected)
 {
     char root[8];
 
+    /* "/" is the only path of length 1. Any other one means chroot(2). */
     return readlinkat(inspected->directory, "root", root, sizeof root) == 1;
 }
 

@@ -33,8 +33,8 @@ static bool has_nccl(const struct inspected *inspected)
     return false;
 }
 
-/* The driver alone saves ranks that share memory, but can't restore them. From outside nobody can
- * see whether they do. */
+/* Without the GPU memory library, the driver saves NCCL ranks that share memory, but can't restore
+ * them. Only the library could show whether they share any, so this is a warning. */
 static void check_ranks_without_library(struct inspection *inspection)
 {
     const struct cuda_group *group = inspection->request->cuda;

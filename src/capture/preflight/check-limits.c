@@ -44,6 +44,8 @@ static void check_descriptor_limit(struct inspection *inspection, const struct i
 
     if (!limit_read(pid, RLIMIT_NOFILE, &limit))
         return;
+    /* The limit applies to the numbers of new descriptors. Those above it, from before it was
+     * lowered, use up none of them. */
     while (below < table->count && (uint64_t)table->descriptors[below].fd < limit)
         below++;
     if (below + DESCRIPTORS_NEEDED <= limit)

@@ -81,7 +81,8 @@ static void check_pipes(struct inspection *inspection)
     CLEANUP(free_ptr) struct pipe_use *pipes = collect_pipes(inspection, &count);
     CLEANUP(free_ptr) uint64_t *inodes = allocate(count * sizeof *inodes);
     CLEANUP(free_ptr) pid_t *owners = allocate(count * sizeof *owners);
-    /* Runtimes read the output of containers from pipes. That of the target continues there. */
+    /* Runtimes read the output of containers from pipes, and a restore uses those of the target
+     * instead. So that is no reason for a warning. */
     enum preflight_level level = inspection->request->contained ? PREFLIGHT_NOTE : PREFLIGHT_WARN;
 
     for (size_t i = 0; i < count; i++) {
@@ -202,6 +203,7 @@ static void check_terminals(struct inspection *inspection)
 {
     CLEANUP(free_ptr) bool *known = allocate(TERMINALS_MAX * sizeof *known);
 
+    /* Jobs are checked first, while `known` has only the masters. check_terminal() adds to it. */
     find_masters(inspection, known);
     for (size_t i = 0; i < inspection->count; i++)
         check_job(inspection, &inspection->processes[i], known);

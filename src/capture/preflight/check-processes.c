@@ -52,6 +52,7 @@ static void check_label(struct inspection *inspection)
         return;
     for (const char *c = label; *c; c++)
         colons += *c == ':';
+    /* A complete context is "user:role:type:level". */
     if (colons < 3)
         finding_add(inspection, "security-label", PREFLIGHT_WARN, root->process, NULL,
                     "its SELinux context \"%s\" has no level part, which CRIU expects", label);
@@ -79,6 +80,7 @@ void check_machine(struct inspection *inspection)
         if (!has_capability(&self, CAP_SYS_PTRACE))
             finding_add(inspection, "ptrace-forbidden", PREFLIGHT_REFUSE, NULL, NULL,
                         "this program lacks the capability CAP_SYS_PTRACE");
+        /* 40 is CAP_CHECKPOINT_RESTORE, which headers before Linux 5.9 lack. */
         if (!has_capability(&self, CAP_SYS_ADMIN) && !has_capability(&self, 40))
             finding_add(inspection, "ptrace-forbidden", PREFLIGHT_REFUSE, NULL, NULL,
                         "this program lacks the capabilities CAP_SYS_ADMIN and "

@@ -75,6 +75,7 @@ static void check_unix_listener(struct inspection *inspection, const struct insp
                                 const struct socket_entry *entry)
 {
     for (size_t i = 0; i < entry->pending_count; i++) {
+        /* The kernel reports inode 0 for a client that has closed its socket. */
         if (entry->pending[i] != 0)
             continue;
         finding_add(inspection, "unix-backlog-closed", PREFLIGHT_REFUSE,
@@ -204,6 +205,7 @@ static void check_tcp(struct inspection *inspection, const struct inspected_inod
         check_connection(inspection, found, entry);
         return;
     }
+    /* For a listener, this is the number of connections that wait for accept(2). */
     if (entry->receive_queue == 0 || inspection->request->skip_in_flight)
         return;
     local = socket_local_text(entry);

@@ -54,6 +54,7 @@ static void check_store(struct inspection *inspection)
     reserved = (uint64_t)space.f_bfree * space.f_frsize;
     snapshot_size_estimate(inspection, &size);
     needed = snapshot_size_sum(&size, request->device_memory);
+    /* Refining reads memory of the processes, so it is only done if the estimate does not fit. */
     if (needed > available) {
         /* Automatic compression saves time, and may save no space at all. */
         exact =

@@ -86,6 +86,7 @@ static int read_processes(struct inspection *inspection, struct error *error)
             inspection->count++;
             continue;
         }
+        /* The checks rely on processes[0] being the root. */
         if (i == 0) {
             error_move(error, &own);
             return error_wrap(error, r, "process %d", (int)process->pid);

@@ -21,6 +21,7 @@ int preflight_run(const struct preflight_request *request, struct preflight_repo
 
     if (r == 0) {
         bool is_kernel = inspection.tree.processes[0].kernel_thread;
+        /* Some checks open files of the tree, which would break a write lease. */
         bool checkable = !is_kernel && !refuse_write_leases(&inspection);
 
         if (is_kernel)

@@ -159,11 +159,13 @@ int preflight_report_error(const struct preflight_report *report, struct error *
 
     if (refusals == 0)
         return 0;
+    /* Findings are sorted by level, so the refusals come first. */
     for (size_t i = 0; i < refusals && i < REFUSALS_IN_MESSAGE; i++)
         append_refusal(&message, &report->findings[i]);
     if (refusals > REFUSALS_IN_MESSAGE)
         (void)buffer_printf(&message, "; and %zu more", refusals - REFUSALS_IN_MESSAGE);
     r = error_set(error, report->findings[0].code, 0, "%s", message.data ? message.data : "");
     buffer_done(&message);
+    /* Passing EOPNOTSUPP to error_set() would append its text to the message. */
     return r == -EIO ? -EOPNOTSUPP : r;
 }
