@@ -62,6 +62,7 @@ static int check_listening_address(const struct workload_restore *restore, const
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < table->count; i++) {
+        /* A new network has its own ports, but socket files are still those of the machine. */
         if (tcp && !restore->request->own_network)
             r = compare_tcp(tcp, &table->entries[i], error);
         else if (path)

@@ -191,7 +191,8 @@ int restore_choose_gpus(const json_t *cuda, const char *wanted,
 
         if (r == 0)
             *ret_device_map = map.count > 0 ? cuda_device_map_format(&map) : NULL;
-        /* A lack of memory counts only if it lasts. */
+        /* The driver frees the memory of a process only some time after its end. So a shortage is
+         * an error only if it lasts. */
         if (r != -ENOSPC || clock_seconds_since(begun) > CUDA_MEMORY_TIMEOUT_SECONDS) {
             error_move(error, &problem);
             return r;

@@ -65,6 +65,8 @@ int restore_check_processor(const struct restore *restore, struct error *error)
 
     if (r == 0)
         r = check_features(manifest, error);
+    /* AMX is not among the compared features. It is only needed if a process has asked for it, and
+     * then the snapshot has this file. */
     if (r < 0 ||
         faccessat(snapshot_directory(restore->snapshot), "criu/" AMX_FILE, F_OK,
                   AT_SYMLINK_NOFOLLOW) < 0 ||

@@ -90,6 +90,7 @@ int restore_device_memory_return(struct restore *restore, struct error *error)
     if (r < 0)
         return r;
     r = fault_point("restore-device-memory", error);
+    /* The loop continues after a failure, because an open vault keeps its memory allocated. */
     for (size_t i = 0; i < memory->count; i++) {
         if (r == 0)
             r = direct_give_memory(memory->pids[i], vaults[i], error);

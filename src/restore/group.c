@@ -53,6 +53,8 @@ int restore_group_join(struct restore *restore, struct error *error)
     r = group_check_snapshots(options->store, record, error);
     if (r < 0)
         return r;
+    /* Replicas of one group may be restored at the same time, so each needs its own session. No
+     * valid name contains '+'. */
     name = text_format("restore.%s+%s", record->name, options->replica ? options->replica : "");
     request.name = name;
     request.member = record->member;

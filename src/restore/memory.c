@@ -30,7 +30,8 @@ static int mark_bulk_memory(const struct restore *restore, struct memory_blocks 
     return more;
 }
 
-/* CRIU would need as much free address space again for reservations without pages. */
+/* Removes reserved address space without pages from CRIU's images. To restore it, CRIU would need
+ * the same amount of free address space a second time. */
 int restore_reserve_memory(struct restore *restore, struct error *error)
 {
     struct memory_blocks blocks = {0};
@@ -54,6 +55,7 @@ int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct err
     if (!snapshot_contents(restore->snapshot)->bulk_index)
         return 0;
     phases_next(&restore->phases, "memory");
+    /* Reading ahead has used the time that CRIU took. Now it would only compete for the disk. */
     helper_free(STEAL_PTR(restore->read_ahead));
     r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)

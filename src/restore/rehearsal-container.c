@@ -133,6 +133,7 @@ static int wait_for_end(void *context)
 static int start_first_process(pid_t source_pid, pid_t *ret_first, struct error *error)
 {
     CLEANUP(close_fd) int source = -1, own = -1;
+    /* Both are opened first: the container's /proc is that of another pid namespace. */
     int r = process_open(getpid(), &own, error);
 
     if (r == 0)

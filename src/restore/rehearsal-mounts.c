@@ -56,8 +56,8 @@ static int cover_by_overlay(const struct mount *covered, int fd, bool own_users,
     CLEANUP(free_ptr) char *changes = text_format(BUILD_DIRECTORY "/%d", covered->id);
     CLEANUP(free_ptr) char *upper = text_format("%s/upper", changes);
     CLEANUP(free_ptr) char *work = text_format("%s/work", changes);
-    /* An overlay marks files with attributes that only root of the machine can set, unless it gets
-     * another option. Not every kernel supports that one in a tmpfs. */
+    /* An overlay marks files with "trusted." attributes, which only root of the machine can set.
+     * "userxattr" avoids them, but not every kernel supports it on a tmpfs. */
     CLEANUP(free_ptr)
     char *options = text_format("lowerdir=.,upperdir=%s,workdir=%s%s", upper, work,
                                 own_users ? ",userxattr" : "");

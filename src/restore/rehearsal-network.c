@@ -70,7 +70,7 @@ static int request_send(int socket, const struct netlink_request *request)
     return reply.header.nlmsg_type == NLMSG_ERROR ? reply.answer.error : -EPROTO;
 }
 
-/* Not every kernel supports both kinds. */
+/* Any interface that needs no hardware will do, but a kernel may lack either of these kinds. */
 static int add_interface(int socket, const char *name, int number)
 {
     static const char *const kinds[] = {"dummy", "bridge"};

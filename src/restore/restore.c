@@ -266,6 +266,7 @@ static int start_supervisor(struct workload_restore *restore, struct criu_sessio
     if (r < 0)
         return r;
     r = supervisor_start(&supervisor, &restore->supervisor, &begun, error);
+    /* The other side has inherited these. With copies here, they would stay open if it dies. */
     close_fd(&restore->criu_sender);
     close_fd(&restore->common.gpus.plugin);
     return r < 0 ? r : criu_session_open(receiver, &session, ret_session, error);
@@ -322,6 +323,8 @@ static int release_restored_workload(struct workload_restore *restore, pid_t roo
     r = fault_point("restore-record", error);
     if (r < 0)
         return r;
+    /* The supervisor is released last. Until then a failure, also that of another member of the
+     * group, ends the restored processes. */
     r = workload_save(restore->directory, &restore->workload, error);
     if (r == 0)
         r = restore_group_wait(&restore->common, error);
@@ -400,6 +403,7 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
         restore_remove_files(common, root);
     }
     remap_remove_directories(directories, root);
+    /* Closing would not release the lock while a child has a copy of the descriptor. */
     if (common->lock >= 0)
         (void)flock(common->lock, LOCK_UN);
     phases_end(&common->phases);

@@ -64,6 +64,7 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
         .least_pid = restore->mode == WORKLOAD_OWN_PIDS ? common->helpers_after : 0,
     };
     pid_t criu;
+    /* The new /dev/shm is in the supervisor's mounts, and CRIU needs its files from the start. */
     int r = load_shared_memory(common, error);
 
     if (r == 0)

@@ -168,6 +168,7 @@ int restore_lock_images(struct restore *restore, struct error *error)
      * because some file systems don't support locks. */
     if (r == -EINTR)
         return r;
+    /* A restore that was killed may have left its temporary names behind. */
     remap_remove_ghosts(restore->images);
     return 0;
 }
@@ -219,8 +220,9 @@ int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_
     r = finish_verification(restore, error);
     if (r < 0)
         return r;
-    /* The sockets of all members have to exist first. Resets that were sent before that arrive
-     * while the memory is loaded. */
+    /* Connections may accept resets once both ends exist. In a group, this takes the sockets of all
+     * members, and earlier resets may still be on their way. They arrive and are dropped while the
+     * memory is loaded, so a member accepts resets only after that. */
     r = restore->group ? restore_group_wait(restore, error)
                        : restore_accept_resets(restore, namespace_pid, error);
     if (r == 0)

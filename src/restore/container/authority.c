@@ -103,6 +103,7 @@ static int check_filters(const struct authority *authority, const struct criu_th
     if (authority->credentials.seccomp == SECCOMP_MODE_DISABLED ||
         thread->credentials.seccomp == SECCOMP_MODE_STRICT)
         return 0;
+    /* If all threads have the same filters, CRIU saves them only for the main thread. */
     if (thread->credentials.seccomp == SECCOMP_MODE_DISABLED &&
         main->credentials.seccomp == SECCOMP_MODE_FILTER &&
         criu_filters_are_shared(all, main->first_filter))

@@ -26,9 +26,10 @@ static void append_point(struct buffer *points, const char *point)
     (void)buffer_printf(points, "%s%s", points->length ? ", " : "", point);
 }
 
-/* Without a volume in which they have files open, processes can't be restored. Without others they
- * could, but would not find their data later, and would write to a directory that ends with the
- * target. Runtimes mount single files, and credentials in /run/secrets, as they like. */
+/* Checks for volumes that the target lacks. One with open files is required. Without one of the
+ * others the restore would work, but the processes would miss their data and write to a directory
+ * that ends with the target. Single files and credentials in /run/secrets only get a note, because
+ * they differ between runtimes. */
 static int check_mounts(const struct container_restore *restore, struct error *error)
 {
     const json_t *mounts = json_object_get(restore->common.plan.container, "mounts");

@@ -266,6 +266,7 @@ int target_make_mounts(const struct container_restore *restore, struct target_mo
     }
     if (r == 0)
         r = target_launcher_fill(restore, mounts, error);
+    /* The flags come last, because a read-only mount could not be filled. */
     for (size_t i = 0; r == 0 && i < mounts->count; i++)
         r = set_tmpfs_flags(restore, json_array_get(memory, i), &mounts->list[i], error);
     return r;

@@ -270,6 +270,7 @@ void target_helper_undo(struct target_helper *helper)
     CLEANUP(close_fd) int mounts = steal_fd(&helper->mounts);
     struct stat st;
 
+    /* The helper undoes the restore when this socket closes before it was released. */
     close_fd(&helper->control);
     if (helper->pid > 0)
         (void)child_wait(helper->pid, CHILD_WAIT_FOREVER, NULL);

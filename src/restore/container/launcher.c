@@ -145,6 +145,7 @@ int target_launch_helper(struct container_restore *restore, const struct launch_
     if (r < 0 || ipc_receive(launcher->socket, &started, 1, NULL, 0, IPC_WAIT_FOREVER) <= 0)
         return error_set(error, "system", r, "Can't start nsrestore");
     restore->helper.pid = launcher->pid;
+    /* The process is nsrestore now, which leaf_done() must not kill. */
     launcher->pid = -1;
     return 0;
 }

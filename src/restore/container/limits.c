@@ -70,6 +70,8 @@ static int adapt_oom_adjustment(pid_t pid, int source, int target)
 
     if (r < 0)
         return r;
+    /* A process that was to be killed before the rest of its container keeps that distance. None is
+     * protected more than the target. */
     wanted = its > source ? target + its - source : target;
     if (wanted > OOM_SCORE_ADJ_MAX)
         wanted = OOM_SCORE_ADJ_MAX;

@@ -71,6 +71,7 @@ static int write_marker(struct target_marker *marker, int root, const char *path
         r = file < 0 || fstat(file, &st) < 0 ? -errno : 0;
     }
     if (r == 0) {
+        /* Recorded before the write, so that the file is also removed if that fails. */
         *marker = (struct target_marker){
             .directory = steal_fd(&directory), .device = st.st_dev, .inode = st.st_ino};
         r = file_write_all(file, content, strlen(content));
@@ -84,7 +85,7 @@ static int write_marker(struct target_marker *marker, int root, const char *path
 static int become_marker_user(const struct container_restore *restore,
                               struct impersonation *impersonation)
 {
-    struct credentials user = restore->authority.credentials; /* shares what that one owns */
+    struct credentials user = restore->authority.credentials; /* shallow copy: don't free it */
 
     /* For a privileged user, impersonate_creator() keeps our own capabilities. That is safe only if
      * the user has CAP_FOWNER too, and has it in the machine's user namespace: capabilities in

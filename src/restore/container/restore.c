@@ -78,6 +78,7 @@ static int describe_target_by_source(struct container_restore *restore, struct e
     /* Seccomp filters are not compared, because the images already have those of the same
      * container. */
     target->credentials.seccomp = SECCOMP_MODE_DISABLED;
+    /* The two views swap descriptors, so this frees exactly what `target` does not use. */
     copy.process = source.process;
     copy.root = source.root;
     container_view_done(&copy);
@@ -462,6 +463,7 @@ static int restore_steps(struct container_restore *restore, struct error *error)
     r = prepare_restore(restore, error);
     if (r < 0)
         return r;
+    /* After prepare_restore(), so that these are the images that CRIU will read. */
     r = target_check_images(restore, error);
     if (r < 0)
         return r;

@@ -81,8 +81,8 @@ static int run_stopper(int socket, void *context)
 
     error_pack(r, &error, &packet);
     error_done(&error);
-    /* nsrestore inherits the other end of the socket. So that only closes when both it and the
-     * restore have ended. */
+    /* The target stays stopped until the other end of the socket closes. nsrestore inherits that
+     * end, so both it and the restore have to end first. */
     if (ipc_send(socket, &packet, error_packet_length(&packet), NULL, 0) == 0 && r == 0)
         (void)ipc_receive(socket, &packet, sizeof packet, NULL, 0, IPC_WAIT_FOREVER);
     return 0;
