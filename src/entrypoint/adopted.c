@@ -70,6 +70,7 @@ static bool is_child(pid_t pid)
 {
     siginfo_t information;
 
+    /* waitid(2) fails for all but our children. With these flags it neither waits nor reaps. */
     return pid > 0 && waitid(P_PID, (id_t)pid, &information, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 

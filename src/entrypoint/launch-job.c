@@ -47,6 +47,7 @@ int launch_job(char **arguments)
         return STATUS_USAGE;
     }
     settings_read(&settings);
+    /* Blocks nothing. cold_start() sets a signal mask, so it gets the current one. */
     (void)sigprocmask(SIG_BLOCK, NULL, &before);
     return cold_start(&settings, command, &before);
 }

@@ -220,6 +220,8 @@ static enum outcome restore_by_itself(struct entrypoint *self, struct end *end)
     case SELF_RESTORED:
         break;
     case SELF_RESTORE_FAILED:
+        /* The restore may have been killed after it released the processes. A cold start would then
+         * run the program twice. */
         end->first = adopted_find(0);
         return end->first > 0 ? RESTORED : FAILED;
     }

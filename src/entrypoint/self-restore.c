@@ -194,6 +194,7 @@ static int wait_for_end(const struct settings *settings, const sigset_t *waited,
 static char *failure_reason(const struct settings *settings, int output, int status,
                             const struct watch *watch)
 {
+    /* The child has moved the shared offset to the end, so the file is opened again. */
     CLEANUP(free_ptr) char *path = text_format("/proc/self/fd/%d", output);
     CLEANUP(free_ptr) char *answer = NULL, *code = NULL;
 
