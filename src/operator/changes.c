@@ -163,6 +163,8 @@ static void send_remove(struct changes *changes, const struct change *change)
 {
     CLEANUP(free_ptr)
     char *path = kube_path(change->resource, change->namespace, change->name, NULL);
+    /* By default, the pods of a deleted Job would stay. The uid protects a newer object of the same
+     * name. */
     json_auto_t *options =
         json_pack("{ss ss ss s{ss}}", "kind", "DeleteOptions", "apiVersion", "v1",
                   "propagationPolicy", "Background", "preconditions", "uid", change->uid);
@@ -179,6 +181,8 @@ static void send_patch(struct changes *changes, const struct change *change)
                                              .subresource =
                                                  change->kind == CHANGE_STATUS ? "status" : NULL};
 
+    /* With the uid and the version, the server refuses the patch if the object has changed since
+     * the plan read it. */
     kube_patch(changes->client, &reference, change->body, change->uid, change->version, on_answer,
                changes, &changes->handle);
 }

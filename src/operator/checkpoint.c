@@ -82,7 +82,7 @@ static void fail_checkpoint(struct plan *plan, const char *message)
     changes_event(plan->changes, plan->object, KUBE_EVENT_WARNING, "CheckpointFailed", message);
 }
 
-/* The checkpoint waits for an action of the user. Records an event only if the reason is new. */
+/* Shows why the checkpoint waits. Records an event if `reason` is set and the message is new. */
 static void wait_with_reason(struct plan *plan, const char *phase, const char *reason,
                              const char *message)
 {
@@ -124,6 +124,7 @@ static void begin_checkpoint(struct plan *plan, const struct operator_settings *
         changes_patch(plan->changes, &dynamo_checkpoints, plan->object, patch);
         return; /* the next reconciliation continues with the new object */
     }
+    /* The empty list and the null remove the results of an earlier version from the status. */
     set_phase(plan, "Pending", "",
               json_pack("{ss ss ss s[] sn}", "checkpointID", id, "identityHash", id, "jobName",
                         job_name, "conditions", "createdAt"));
@@ -263,6 +264,7 @@ static void plan_refused(struct plan *plan, const struct checkpoint_pod *pod)
     if (pod && pod->refused && pod->text) {
         fail_checkpoint(plan, pod->text);
     } else if (!since || kube_time_parse(since, &since_usec) < 0) {
+        /* Plans keep no state, so the time of this condition records when the wait began. */
         plan->again_usec = REASON_USEC;
         set_phase(plan, "Creating", "The agent could not save the pod",
                   json_pack("{s[o]}", "conditions",

@@ -123,7 +123,7 @@ static bool has_priority(const struct kube_cached *one, const struct kube_cached
     return strcmp(one->uid, other->uid) < 0;
 }
 
-/* Another DynamoCheckpoint with the same id and priority, or NULL. */
+/* Another DynamoCheckpoint that has the same id and takes priority over this one, or NULL. */
 static const struct known_checkpoint *find_owner_of_id(const struct kube_cache *cache,
                                                        const struct plan *plan)
 {

@@ -65,6 +65,8 @@ bool component_at(const json_t *graph, size_t position, struct component *ret)
         read_component(kube_text(spec, "name"), spec, true, ret);
         return true;
     }
+    /* v1beta1 has the list spec.components, v1alpha1 the map spec.services. They are never
+     * mixed. */
     if (json_array_size(list) > 0)
         return false;
     json_object_foreach(services, name, spec)
@@ -251,6 +253,7 @@ json_t *component_template(const json_t *graph, const struct component *componen
 
 char *component_hash(const json_t *template)
 {
+    /* A new hash replaces all pods, so it must not depend on the order of the keys. */
     CLEANUP(free_ptr) char *text = json_dumps(template, JSON_COMPACT | JSON_SORT_KEYS);
 
     return text_sha256(text, strlen(text), HASH_DIGITS);
@@ -268,6 +271,7 @@ char *component_object_name(const json_t *graph, const struct component *compone
         *c = (char)tolower((unsigned char)*c);
     if (strlen(name) <= NAME_MAXIMUM)
         return STEAL_PTR(name);
+    /* The hash keeps names distinct that differ only in the part that is cut off. */
     hash = text_sha256(name, strlen(name), HASH_DIGITS);
     return text_format("%.*s-%s", NAME_MAXIMUM - HASH_DIGITS - 1, name, hash);
 }
@@ -283,6 +287,7 @@ json_t *component_service(const json_t *graph, const struct component *component
                           const json_t *template)
 {
     CLEANUP(free_ptr) char *name = component_object_name(graph, component, NULL);
+    /* A copy, because main_container() may add a container. */
     json_auto_t *copy = json_deep_copy(kube_get(template, "spec"));
     const json_t *declared = json_object_get(main_container(copy), "ports");
     json_t *ports = json_array(), *port;
@@ -290,6 +295,7 @@ json_t *component_service(const json_t *graph, const struct component *component
 
     json_array_foreach(declared, i, port)
     {
+        /* Kubernetes requires a name for each port of a Service that has several. */
         CLEANUP(free_ptr) char *plain = text_format("port-%zu", i);
         int number = (int)kube_number(port, "containerPort");
 
@@ -302,6 +308,7 @@ json_t *component_service(const json_t *graph, const struct component *component
         json_decref(ports);
         return NULL;
     }
+    /* The selector has no hash, so that it matches old and new pods during an update. */
     return json_pack("{ss ss s{ss ss so} s{so so}}", "apiVersion", "v1", "kind", "Service",
                      "metadata", "name", name, "namespace", kube_namespace(graph), "labels",
                      component_labels(graph, component, NULL), "spec", "selector",

@@ -52,6 +52,8 @@ static int remove_finalizer_now(struct kube_client *client, const struct kube_re
 {
     CLEANUP(free_ptr)
     char *path = kube_path(resource, kube_namespace(object), kube_name(object), NULL);
+    /* A merge patch replaces the whole list. With the version, it can't undo a change that another
+     * controller has made to the list meanwhile. */
     json_auto_t *patch =
         json_pack("{s{ss so}}", "metadata", "resourceVersion", kube_resource_version(object),
                   "finalizers", finalizer_list(object, name, false));

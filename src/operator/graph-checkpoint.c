@@ -84,6 +84,8 @@ static json_t *new_checkpoint(const json_t *graph, const struct component *compo
                   "targetContainerName", component->container, "podTemplateSpec",
                   template_without_labels(template), "sharedMemory", "disabled", 1);
 
+    /* Kubernetes deletes an object with its owner. A retained or shared checkpoint must outlive
+     * this graph, so it gets no owner. */
     if (!component->retains && !shared)
         (void)json_object_set_new(json_object_get(object, "metadata"), "ownerReferences",
                                   json_pack("[{ss ss ss ss sb}]", "apiVersion",
@@ -124,6 +126,7 @@ static void read_checkpoint_state(const json_t *object, struct component_checkpo
     free(ret->id);
     ret->id = checkpoint_id(object);
     ret->version = text_copy(version && *version ? version : "1");
+    /* Right after the request for a new version, the phase is still that of the old one. */
     ret->ready = text_equal(phase, "Ready") && checkpoint_is_settled(object);
     ret->hopeless = text_equal(phase, "Failed");
     if (!ret->ready)

@@ -233,8 +233,8 @@ static bool plan_service(struct plan *plan, const struct component *component,
     return true;
 }
 
-/* Deletes a ReplicaSet and its checkpoint. The ReplicaSet is last: it is what the next plan finds
- * both by if the operator is killed in between. */
+/* Deletes a ReplicaSet and its checkpoint. The ReplicaSet goes last: if the operator is killed in
+ * between, the next plan needs its labels to find the checkpoint. */
 static void plan_set_removal(struct plan *plan, const struct graph_set *set)
 {
     component_checkpoint_remove(plan, set->component, set->hash);
@@ -296,6 +296,7 @@ static bool plan_component(struct plan *plan, const struct component *component,
     if (!plan_set(plan, component, name, hash, &checkpoint, replicas, later, &taken) ||
         !plan_service(plan, component, template, complete, &taken))
         return false;
+    /* The old pods serve requests until all new ones are ready. */
     if (complete)
         plan_earlier_sets(plan, component, name, facts);
     add_status(status, component, name, &checkpoint, facts, taken);
@@ -355,7 +356,7 @@ static void finish_status(struct plan *plan, json_t *status, bool ready)
     changes_status(plan->changes, &dynamo_graphs, plan->object, json_incref(status));
 }
 
-/* Kubernetes does not accept an object of the last plan, so nothing after it was changed either. */
+/* Reports that Kubernetes has rejected a change of the last plan. Later changes were not tried. */
 static void report_refusal(struct plan *plan)
 {
     CLEANUP(free_ptr)
@@ -376,7 +377,7 @@ void graph_plan(struct plan *plan, const struct graph_facts *facts)
     struct component component;
     bool ready = true;
 
-    /* Kubernetes deletes all objects that it owns. */
+    /* Nothing to clean up: Kubernetes deletes the objects that the graph owns. */
     if (kube_get(plan->object, "metadata", "deletionTimestamp"))
         return;
     if (plan->refusal) {

@@ -121,7 +121,8 @@ static void on_changes_made(const struct error *error, void *context)
 {
     struct planning *planning = context;
 
-    planning->changes = NULL; /* changes_apply() has freed it */
+    /* The changes free themselves when this function returns. */
+    planning->changes = NULL;
     /* Only once: if the plan with the message fails as well, that is a normal failure. */
     if (!error || planning->refusal.code ||
         (!error_is(error, "kube-invalid") && !error_is(error, "kube-forbidden"))) {

@@ -30,7 +30,7 @@ static json_t *refuse_source(struct source_refusal *refusal, const char *reason,
     return NULL;
 }
 
-/* Whether the agent saves this container of a pod that asks for it by itself. */
+/* For a pod that already requests a checkpoint: whether the agent will save this container. */
 static bool saves_container(const json_t *pod, const char *container)
 {
     const char *target = kube_annotation(pod, ANNOTATION_TARGETS);
@@ -72,8 +72,8 @@ json_t *source_request(const json_t *pod, const char *container, const char *id,
                         kube_name(pod), container));
     if (text_equal(source_own_id(pod), id))
         return json_object();
-    /* Another request would replace this one, and the agent would not restore a container again
-     * that restarts. */
+    /* The labels of a checkpoint would replace the request that the pod already has. The agent
+     * would then no longer restore its container after a restart. */
     if (kube_label(pod, LABEL_ID_SNAPSHOT) || kube_label(pod, LABEL_TARGET_SNAPSHOT) ||
         kube_annotation(pod, ANNOTATION_RESTORE_FROM))
         return refuse_source(refusal, "InvalidCheckpointID",
@@ -89,6 +89,7 @@ json_t *source_request(const json_t *pod, const char *container, const char *id,
     if (pod_name_source(copy, &shape, &error) < 0)
         return refuse_source(refusal, "InvalidTargetContainer", text_copy(error.message));
     kube_patch_label(&copy, LABEL_ELIGIBLE, "true");
+    /* With the uid, the request does not apply to pods that are made from a copy of this one. */
     kube_patch_annotation(&copy, ANNOTATION_SOURCE_UID, kube_uid(pod));
     return json_pack("{s{sO sO}}", "metadata", "labels", kube_get(copy, "metadata", "labels"),
                      "annotations", kube_get(copy, "metadata", "annotations"));

@@ -46,11 +46,13 @@ static void wait_with_message(struct plan *plan, const char *message, json_t *mo
     plan->again_usec = SOON_USEC;
 }
 
-/* Records a result. `content`: gets the same conditions; NULL: none exists. It may be bound only
- * now, if the operator has ended before that. */
+/* Records a result, also in `content` unless that is NULL. Sets the name of the content again,
+ * because the operator may have been killed between creating it and recording its name. */
 static void set_result(struct plan *plan, const json_t *content, const struct condition *conditions,
                        size_t count)
 {
+    /* The content comes first, because a PodSnapshot with a result is not planned again until it is
+     * deleted. */
     if (content)
         conditions_plan(plan, &pod_snapshot_contents, content, conditions, count, NULL);
     conditions_plan(plan, &pod_snapshots, plan->object, conditions, count,
@@ -114,7 +116,7 @@ static char *choose_id(const json_t *object, const json_t *pod)
     return own ? text_copy(own) : text_format(POD_SNAPSHOT_ID "%s", kube_uid(object));
 }
 
-/* The probe of a running pod can't be changed. */
+/* Only warns, because the probes of an existing pod can't be removed. */
 static void warn_of_liveness_probe(struct plan *plan, const json_t *pod)
 {
     const json_t *container =
@@ -260,6 +262,8 @@ static void plan_removal(struct plan *plan, const json_t *content,
     if (!known || (id && text_starts_with(id, POD_SNAPSHOT_ID) && !facts->shared &&
                    !snapshot_removal_plan(plan, id, facts->settings, POD_SNAPSHOT_FINALIZER)))
         return;
+    /* A PodSnapshotContent has no namespace, so a PodSnapshot can't own it, and Kubernetes would
+     * not delete it. */
     if (content)
         changes_remove(plan->changes, &pod_snapshot_contents, "", kube_name(content),
                        kube_uid(content));

@@ -175,6 +175,7 @@ void restore_from_plan(struct plan *plan)
     } else if (!snapshot && is_object_name(name) && is_young(plan->object, plan->now_usec)) {
         plan->again_usec = SHORTLY_USEC;
     } else if (!snapshot) {
+        /* No object has this name, so it is taken as the id of a snapshot in the store. */
         select_snapshot(plan, name, NULL, NULL);
     } else if (kube_condition_is_true(snapshot, "Failed") ||
                kube_get(snapshot, "metadata", "deletionTimestamp")) {

@@ -192,7 +192,8 @@ static void show_progress(struct plan *plan, const struct snapshot_job_pod *pod,
     plan->again_usec = SOON_USEC;
 }
 
-/* Its pod would be saved for nobody. */
+/* Also deletes the Job, whose pod would otherwise write a snapshot that no PodSnapshot refers
+ * to. */
 static void fail_and_remove_job(struct plan *plan, const json_t *job, const char *reason,
                                 const char *message)
 {

@@ -65,7 +65,8 @@ static bool delete_snapshot_with_job(struct plan *plan, const char *id,
                                      const struct operator_settings *settings,
                                      const char *finalizer)
 {
-    /* Not the id: a later object can have the same one while this Job still exists. */
+    /* The name has the uid instead of the snapshot's id: a later object can have the same id while
+     * this Job still exists. */
     CLEANUP(free_ptr) char *name = text_format("checkpoint-cleanup-%s", kube_uid(plan->object));
     const json_t *job;
 
@@ -92,7 +93,8 @@ bool snapshot_removal_plan(struct plan *plan, const char *id,
         return true;
     if (!plan_lookup(plan, &kube_persistent_volume_claims, settings->cleanup_claim, &claim))
         return false;
-    /* For example, if the whole namespace is deleted. */
+    /* Without a usable claim the Job could never run, and the finalizer would block the deletion,
+     * for example that of the whole namespace. */
     if (!claim || kube_get(claim, "metadata", "deletionTimestamp"))
         return true;
     return delete_snapshot_with_job(plan, id, settings, finalizer);

@@ -75,6 +75,7 @@ static void *read_nothing(const json_t *object, void *context)
 {
     (void)object;
     (void)context;
+    /* Only the existence of the object matters, but with NULL the cache would ignore it. */
     return allocate(1);
 }
 
@@ -115,6 +116,8 @@ static void plan_pod_snapshot(const struct kube_controller *controller, struct p
     struct pod_snapshot_facts facts = {.settings = snapshots->settings};
     const struct kube_cached *found = NULL;
 
+    /* PodSnapshots that are being deleted don't count, or each would leave the snapshot to the
+     * other. */
     while (key && (found = kube_cache_next(cache, BY_ID, key, found)))
         facts.shared |= !text_equal(found->key, plan->key) &&
                         !((const struct known_object *)found->value)->deleted;
