@@ -177,6 +177,8 @@ static bool agent_may_still_answer(struct saving *saving)
     error_done(&error);
     if (r == -ENOENT)
         return false;
+    /* Each renewal changes the version. Unlike the time in the lease, that does not depend on the
+     * clock of the node. */
     if (!text_equal(saving->lease_version, kube_resource_version(lease))) {
         free(saving->lease_version);
         saving->lease_version = text_copy(kube_resource_version(lease));
@@ -205,6 +207,7 @@ static void note_missing_agent(struct saving *saving)
         saving->ready_usec = now_of(saving);
     } else if (saving->ready_usec != UINT64_MAX &&
                has_passed(saving, saving->ready_usec, IDLE_SEC)) {
+        /* This value means that the note was shown, so that it is not repeated. */
         saving->ready_usec = UINT64_MAX;
         note = text_format("No agent has started to save the pod; check that one runs on node '%s'",
                            kube_text(saving->pod, "spec", "nodeName"));

@@ -163,7 +163,8 @@ static int check_probe(struct pod_follower *follower, const json_t *pod, struct 
     if (r < 0 || !text_equal(kube_text(event, "reason"), "Unhealthy"))
         return r;
     message = printable_message(event);
-    /* The words of runc and crun. A probe that runs and fails is normal at this time. */
+    /* runc and crun report a missing program with this text. A probe that runs and fails is normal
+     * at this time. */
     if (strstr(message, "not found in $PATH")) {
         reporter_note(follower->reporter, message);
         follower->probe_reported = true;
@@ -191,6 +192,7 @@ static int update_obstacle(struct pod_follower *follower, const json_t *pod, enu
         set_obstacle(follower, &found, false);
         return 0;
     }
+    /* Events are read only every EVENTS_SEC, so an obstacle from them stays until the next look. */
     if (stage != POD_STARTS || !follower->from_events)
         clear_obstacle(follower);
     if (stage != POD_STARTS || !is_time_for_events(follower))

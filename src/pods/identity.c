@@ -90,6 +90,7 @@ static void write_parameters(struct buffer *out, const char *name, const json_t 
     if (count == 0)
         return;
     json_object_foreach((json_t *)parameters, key, value) keys[i++] = key;
+    /* Go's encoding/json sorts the keys of a map. */
     qsort(keys, count, sizeof *keys, compare_texts);
     write_key(out, name);
     for (i = 0; i < count; i++) {

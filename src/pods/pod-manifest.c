@@ -215,6 +215,7 @@ static char *object_name(const json_t *object)
     char *name = text_copy(*kube_name(object) ? kube_name(object) : prefix ? prefix : "");
     size_t length = strlen(name);
 
+    /* A generateName usually ends with '-', but a name must end with a letter or a digit. */
     while (length > 0 && strchr("-.", name[length - 1]))
         name[--length] = 0;
     return name;
@@ -230,6 +231,8 @@ static int new_pod_from_object(json_t *object, json_t **ret_pod, struct error *e
 
     if (!*name)
         return error_set(error, "manifest-unfit", 0, "The %s has no name", kind_name(object));
+    /* Only a pod that was read from a cluster has a uid. In other manifests, nodeName is the user's
+     * choice. */
     if (*kube_uid(object) && template == object)
         remove_runtime_fields(spec);
     add_template_volumes(object, spec);

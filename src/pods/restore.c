@@ -18,7 +18,8 @@ int pod_restore_shape(json_t *pod, const struct pod_shape *shape, enum pod_start
                       struct error *error)
 {
     int r = pod_shape_target(pod, shape, start, error);
-    json_t *spec = json_object_get(pod, "spec"); /* current version */
+    /* Not earlier, because pod_shape_target() replaces the spec. */
+    json_t *spec = json_object_get(pod, "spec");
 
     if (r == 0 && !json_object_get(spec, "restartPolicy"))
         (void)json_object_set_new(spec, "restartPolicy", json_string("Never"));
@@ -86,6 +87,7 @@ static int name_snapshot(json_t *pod, void *context, struct error *error)
 {
     const struct pod_shape *const *shape = context;
     CLEANUP(free_ptr) char *container = NULL;
+    /* pod_name_target() replaces the metadata, so this reference keeps the old state. */
     json_auto_t *before = json_incref(json_object_get(pod, "metadata"));
     const char *id = json_string_value(kube_get(before, "labels", LABEL_ID_SNAPSHOT));
     int r = pod_name_target(pod, *shape, error);

@@ -473,6 +473,8 @@ static void adapt_probes(json_t *container, enum pod_start start)
     json_t *probe = find_startup_probe(container, start);
 
     (void)json_object_set_new(probe, "periodSeconds", json_integer(1));
+    /* The probe may be a copy of a readiness probe. For a startup probe, Kubernetes accepts only
+     * 1. */
     (void)json_object_set_new(probe, "successThreshold", json_integer(1));
     (void)json_object_set_new(probe, "failureThreshold", json_integer(RESTORE_TRIES));
     (void)json_object_set_new(container, "startupProbe", probe);
@@ -538,6 +540,7 @@ int pod_shape_target(json_t *pod, const struct pod_shape *shape, enum pod_start 
 
     if (r == 0)
         r = name_snapshot(metadata, LABEL_TARGET_SNAPSHOT, shape, names, error);
+    /* This precedes adapt_probes(), which could make the source's probe the startup probe. */
     remove_source_readiness(spec);
     if (r == 0)
         r = shape_containers(spec, names, shape, shape_target_container, (int)start, error);

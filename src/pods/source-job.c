@@ -86,6 +86,7 @@ static int examine_existing_job(struct kube_client *client, const json_t *job, c
     if (unsure && !source_job_has_ended(there) &&
         text_equal(id, kube_label(job, LABEL_ID_SNAPSHOT)))
         return 1;
+    /* A Job without the label is not a checkpoint, and must not be deleted. */
     if (id && source_job_has_ended(there))
         return source_job_delete(client, there, error);
     return error_set(error, "kube-exists", 0,
