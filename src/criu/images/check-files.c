@@ -87,6 +87,7 @@ static int check_file(const Criu__FileEntry *file, uint64_t capabilities, struct
         what = "a netlink socket for events of the network";
         capability = CAP_NET_ADMIN;
     }
+    /* The kernel accepts CAP_SYS_ADMIN in place of CAP_BPF (capabilities(7)). */
     if (!what || capabilities >> capability & 1 ||
         (capability == CAP_BPF && capabilities >> CAP_SYS_ADMIN & 1))
         return 0;

@@ -90,6 +90,8 @@ int criu_images_check_deleted(int directory, int contents, const struct criu_thr
 int criu_images_deleted_files(int directory, struct criu_deleted_file **ret_files,
                               size_t *ret_count, struct error *error)
 {
+    /* fdopendir(3) takes over its descriptor, and one from dup(2) would share the caller's
+     * position. */
     int again = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = 0;
     CLEANUP(close_directory) DIR *list = again < 0 ? NULL : fdopendir(again);
     struct criu_deleted_file *files = NULL;

@@ -122,7 +122,8 @@ static void extend_chain(struct extension *extension, const struct criu_threads 
 static void replace_chain(struct extension *extension, const struct criu_threads *all, size_t first,
                           const struct filter_list *more)
 {
-    /* A chain can't be empty, so without any it gets one filter that allows every system call. */
+    /* A chain can't be empty. If `more` is, the chain gets a filter that allows every system
+     * call. */
     static const struct sock_filter allow = {.code = BPF_RET | BPF_K, .k = SECCOMP_RET_ALLOW};
     bool shared = criu_filters_are_shared(all, first);
     Criu__SeccompFilter *filter = &extension->filters[first];
@@ -132,6 +133,8 @@ static void replace_chain(struct extension *extension, const struct criu_threads
                        : (ProtobufCBinaryData){sizeof allow, (uint8_t *)(uintptr_t)&allow};
     filter->flags = shared ? SECCOMP_FILTER_FLAG_TSYNC : 0;
     filter->has_next = 0;
+    /* Threads refer to the chain by the index `first`, so that entry has become the first new
+     * filter. The chain continues with the second filter of the added copy. */
     if (more->count > 1)
         set_next(extension, first, extension->old + (shared ? extension->added : 0) + 1);
 }

@@ -78,6 +78,7 @@ static void keep_date(Criu__Timer *timer, time_t saved)
     int64_t left = (int64_t)(timer->value_seconds + 1 + (uint64_t)saved - (uint64_t)time(NULL));
 
     timer->value_seconds = left > 0 ? (uint64_t)left : 0;
+    /* The date has passed, so the timer must tick at once. A remaining time of 0 means disarmed. */
     if (left <= 0)
         timer->value_nanoseconds = 1;
 }
@@ -142,6 +143,7 @@ enum { ANOTHER_NAMESPACE = 1 << 24 };
 
 static int write_inventory(int directory, const Criu__Inventory *inventory)
 {
+    /* image_write() does not fit: the inventory has no MAGIC_COMMON before its own number. */
     const uint32_t head[] = {MAGIC_INVENTORY,
                              (uint32_t)criu__inventory__get_packed_size(inventory)};
     CLEANUP(free_ptr) uint8_t *data = allocate(sizeof head + head[1]);

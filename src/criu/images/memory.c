@@ -89,6 +89,7 @@ static bool add_all_advice(Criu__Memory *memory, char *text)
     while ((line = parse_line(&text))) {
         const char *flags = parse_value(line, "VmFlags");
 
+        /* "wf" is MADV_WIPEONFORK, and "dp" is MAP_DROPPABLE. */
         if (flags && strstr(flags, "wf"))
             added |= add_advice(memory, start, end, strstr(flags, "dp"));
         /* The first line of a mapping begins with its range: "7f10c2a00000-7f10c2c00000 rw-p". */
@@ -119,7 +120,8 @@ int criu_images_fix_wiped_memory(int directory, pid_t process, pid_t pid, struct
 
     if (r < 0)
         return error_set(error, "process-unreadable", r, "Can't read %s", path);
-    if (!strstr(text, " wf")) /* a zombie has no memory at all */
+    /* This also skips a zombie, which has no image of its memory. */
+    if (!strstr(text, " wf"))
         return 0;
     r = image_read_memory(directory, name, &memory, error);
     if (r < 0)

@@ -58,6 +58,7 @@ int image_open_head(int directory, const char *name, enum image_magic magic, str
                     struct error *error)
 {
     struct image image = {.data = allocate(HEAD_BYTES)};
+    /* Without O_NONBLOCK, a FIFO in place of the image would block this call. */
     CLEANUP(close_fd)
     int fd = openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     ssize_t length = fd < 0 ? -1 : pread(fd, image.data, HEAD_BYTES, 0);

@@ -259,6 +259,8 @@ static int write_records(const struct reservation *reservation, struct error *er
 int criu_images_reserve(int directory, struct memory_blocks *blocks, struct error *error)
 {
     struct reservation reservation = {.directory = directory, .blocks = blocks};
+    /* All processes are marked before any is split, so that a parent and its child get equal pieces
+     * and can still share pages. */
     int r = for_each_process(&reservation, mark_used_memory, error);
 
     if (r == 0)

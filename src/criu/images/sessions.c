@@ -145,8 +145,7 @@ static bool is_id_in_use(const struct session_tree *tree, uint32_t pid)
 /* Chooses an id for a helper. */
 static uint32_t choose_pid(struct session_tree *tree)
 {
-    /* No process of this machine has the id either, in case that the tree is restored to this pid
-     * namespace. */
+    /* The id must also be free in this pid namespace, because the tree may be restored into it. */
     do {
         tree->free_pid++;
     } while (is_id_in_use(tree, tree->free_pid) || kill((pid_t)tree->free_pid, 0) == 0);
@@ -321,6 +320,7 @@ static int write_ended_core(const struct session_tree *tree, const struct member
 static int write_ended_process(struct session_tree *tree, const struct member *made,
                                struct error *error)
 {
+    /* The program does not know the helper, so the parent must reap it before the program runs. */
     const struct call_record reap = {.process = tree->members[made->parent].entry->pid,
                                      .number = SYS_wait4,
                                      .arguments = {(int64_t)made->entry->pid},
@@ -374,6 +374,7 @@ static int write_session_tree(struct session_tree *tree, struct error *error)
 
     for (size_t i = 0; r == 0 && i < tree->count; i++) {
         const struct member *member = &tree->members[i];
+        /* For a process that is a subreaper only during the restore, to get its orphans back. */
         const struct call_record stop = {.process = member->entry->pid,
                                          .number = SYS_prctl,
                                          .arguments = {PR_SET_CHILD_SUBREAPER, 0},

@@ -181,6 +181,7 @@ static int defer_watches(struct arrangement *arrangement, struct entry *entry, s
         Criu__Watched *watched = file->epoll->watched[i];
 
         if (descriptor_matches(arrangement, owner->process, lowest->process, watched->descriptor)) {
+            /* A swap keeps the removed entries in the array, so that they are freed below. */
             file->epoll->watched[i] = file->epoll->watched[kept];
             file->epoll->watched[kept++] = watched;
         } else {

@@ -202,6 +202,8 @@ static int share_process(int directory, int stored, const struct criu_shared_mem
 
     if (r < 0)
         return r;
+    /* The owner's page list becomes the "parent" image of this process. CRIU looks there for runs
+     * with PAGES_IN_PARENT, as after an incremental dump. */
     r = check_saved_pages(owner, ranges, count, error);
     if (r == 0)
         r = write_shared_image(stored, name, O_EXCL, owner.data, owner.length, error);

@@ -43,7 +43,8 @@ static void resized_files_done(struct resized_files *files)
     unlinked_files_done(&files->unlinked);
 }
 
-/* Returns false if CRIU won't open this file by its name, or others will still put it back. */
+/* Returns false if CRIU won't open this file by its name, if a later step of the restore creates
+ * it, or if it is missing. */
 static bool stat_present_file(const struct resized_files *files, const Criu__FileEntry *entry,
                               struct stat *ret)
 {
@@ -93,6 +94,7 @@ static int copy_file_entry(struct resized_files *files, Criu__FileEntry *entry,
     if (!resized && !permissions)
         return image_append(out, message, length);
     files->changed = true;
+    /* CRIU compares the mode and the size with the file only if the entry has them. */
     if (permissions)
         file->has_mode = false;
     if (!resized)
