@@ -72,6 +72,7 @@ static json_t *describe_foreign(int images, const struct saved_socket *socket)
     Criu__TcpStream *stream = NULL;
     const char *received = NULL;
 
+    /* A connection may have no image of its stream. The sizes of its queues are optional. */
     if (saved_stream_read(images, saved_inet(socket)->inode, &stream, &image, &received, NULL) < 0)
         return connection;
     (void)json_object_set_new(connection, "unread", json_integer(stream->receive_length));

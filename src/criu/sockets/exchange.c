@@ -74,6 +74,8 @@ static bool describe_port(const struct saved_socket *socket, struct local_port *
         ret->fixed = true;
         break;
     case ROLE_DATAGRAM:
+        /* An unconnected socket may be a server. A connected one counts as a client, whose port may
+         * change. */
         ret->fixed = socket->remote.port == 0;
         break;
     case ROLE_OTHER:
@@ -202,6 +204,7 @@ static void apply_ports(const struct port_table *table, struct saved_socket *soc
     found = find_port(table, (int)inet->type, &local.address, local.port);
     if (found)
         socket->local.port = found->port;
+    /* If the peer is restored too, its port may have changed as well. */
     found = find_port(table, (int)inet->type, &remote.address, remote.port);
     if (found)
         socket->remote.port = found->port;

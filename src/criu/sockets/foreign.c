@@ -92,6 +92,8 @@ static void replace_by_closed_socket(struct saved_socket *socket)
     inet->shutdown = SHUT_DOWN_BOTH;
     socket->local = (struct network_endpoint){.address = socket->local.address};
     socket->remote = (struct network_endpoint){.address = socket->remote.address};
+    /* Both addresses become wildcards. An IPv4 address keeps its prefix ::ffff:, and so its
+     * family. */
     memset(socket->local.address.bytes + 12, 0, 4);
     memset(socket->remote.address.bytes + 12, 0, 4);
     if (!network_address_is_ipv4(&socket->local.address))

@@ -67,6 +67,7 @@ static bool state_is_of_connection(uint32_t state)
 static bool inet_role(const Criu__InetSocket *inet, enum socket_role *ret)
 {
     if (inet->protocol == IPPROTO_TCP && inet->remote_port) {
+        /* find_pairs() changes this if the other end is in the image, too. */
         *ret = ROLE_FOREIGN;
         return inet->type == SOCK_STREAM && state_is_of_connection(inet->state);
     }
@@ -103,6 +104,7 @@ static int classify_socket(struct saved_socket *socket)
 
 static int add_socket(struct saved_sockets *saved, const struct saved_socket *socket)
 {
+    /* The array doubles, so it is full when the count is 0 or a power of two. */
     if ((saved->count & (saved->count - 1)) == 0) {
         size_t capacity = saved->count ? 2 * saved->count : 1;
         struct saved_socket *grown =
@@ -398,6 +400,7 @@ bool unix_name_is_kernel_given(const ProtobufCBinaryData *name)
     if (name_begins_with(name, cuda, sizeof cuda - 1) ||
         name_begins_with(name, ipc, sizeof ipc - 1))
         return true;
+    /* Autobind gives a socket a zero byte and five hexadecimal digits as its name (unix(7)). */
     if (name->len != 6 || name->data[0] != 0)
         return false;
     for (size_t i = 1; i < name->len; i++) {

@@ -187,6 +187,8 @@ int network_move_addresses(struct saved_sockets *saved, const struct network_pla
     int r = 0;
 
     for (size_t i = 0; i < saved->count && r == 0; i++) {
+        /* This comes first: a connection to another member of the group is not foreign, and must
+         * move. */
         move_peer(&saved->sockets[i], plan);
         if (!is_not_moved(&saved->sockets[i], plan))
             r = move_socket(&saved->sockets[i], plan, &missing, summary, error);

@@ -70,7 +70,8 @@ static int bind_port(const struct port_request *request, uint16_t port, int *ret
     r = set_port_options(fd, request);
     if (r == 0 && bind(fd, &address.plain, length) < 0)
         r = -errno;
-    /* With this option CRIU can bind to the same port. */
+    /* With this option CRIU can bind to the same port. It is set after bind(2), so that the call
+     * above fails for a port that others use. */
     if (r == 0)
         r = set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     if (r == 0)
@@ -92,6 +93,7 @@ static int read_port(int fd, uint16_t *ret_port)
 
 static int add_reserved_socket(struct port_reservation *reservation, int *fd)
 {
+    /* The array doubles, so it is full when the count is 0 or a power of two. */
     if ((reservation->count & (reservation->count - 1)) == 0) {
         size_t capacity = reservation->count ? 2 * reservation->count : 1;
         int *grown = realloc(reservation->sockets, capacity * sizeof *grown);
@@ -110,6 +112,7 @@ int port_reservation_add(const struct port_request *request, uint16_t *ret_port,
     uint16_t port = 0;
     int r = bind_port(request, request->port, &fd);
 
+    /* An exact port is only tested: its socket is closed on return. */
     if (request->exact) {
         if (r == 0)
             *ret_port = request->port;

@@ -67,6 +67,7 @@ static int rewrite_sockets(struct saved_sockets *saved, int images, int output,
                            const struct network_plan *plan, struct network_summary *summary,
                            struct error *error)
 {
+    /* Addresses come first, because ports are reserved at the new ones. */
     int r = network_move_addresses(saved, plan, summary, error);
 
     if (r == 0)

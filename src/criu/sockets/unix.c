@@ -13,8 +13,8 @@ static size_t trimmed_length(const ProtobufCBinaryData *name)
     const uint8_t *suffix = memchr(name->data, '.', name->len);
     size_t length = suffix ? (size_t)(suffix - name->data) : name->len;
 
-    /* A program that binds a socket with the whole of sun_path gets some, and they don't matter
-     * here. */
+    /* A name is padded with zeros if the program has passed all of sun_path to bind(2). They would
+     * leave no room for the suffix. */
     while (length > 1 && name->data[length - 1] == 0)
         length--;
     return length;
