@@ -38,6 +38,7 @@ char *base64_decode_text(const char *text)
             decoded[length++] = (char)(bits >> (16 - 8 * i));
         bits = 0;
     }
+    /* The result is a C string, so a zero byte in it would silently cut it off. */
     if (*text || count % 4 != 0 || strlen(decoded) != length) {
         free(decoded);
         return NULL;

@@ -45,6 +45,7 @@ static void exchange_timer(struct loop_source *source, uint64_t now_usec, void *
 
     if (exchange->finished)
         return;
+    /* Data has arrived since the timer was set. exchange_receive() only records the time. */
     if (at > now_usec) {
         loop_timer_set(source, at);
         return;
@@ -84,6 +85,7 @@ static size_t exchange_receive(char *data, size_t size, size_t count, void *cont
         return 0;
     exchange->last_byte_usec = loop_now(exchange->client->loop);
     exchange_deliver_head(exchange);
+    /* The receiver may have cancelled the request when it saw the head. */
     if (exchange->cancelled)
         return 0;
     r = exchange->receiver.data(data, size * count, exchange->receiver.context);
@@ -197,6 +199,7 @@ static void exchange_deliver_end(struct http_exchange *exchange)
     struct http_receiver receiver = exchange->receiver;
     struct error error = exchange->error;
 
+    /* For an answer without a body, exchange_receive() has not done this. */
     if (!error.code)
         exchange_deliver_head(exchange);
     if (exchange->cancelled)
@@ -226,6 +229,8 @@ static void client_start_queued(struct http_client *client)
             continue;
         }
         exchange->added = true;
+        /* Streams stay open for a long time. If they counted, they could block all other
+         * requests. */
         client->running += !exchange->stream;
     }
 }
@@ -237,6 +242,8 @@ static void client_run_deferred(struct loop_source *source, uint64_t now_usec, v
 
     (void)source;
     (void)now_usec;
+    /* Each search starts at the beginning, because a receiver may start or cancel other
+     * requests. */
     while ((exchange = client_find_finished(client)) != NULL) {
         if (exchange->cancelled)
             exchange_free(exchange);

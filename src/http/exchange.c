@@ -91,6 +91,7 @@ static bool set_trust(CURL *easy, const struct http_server *server)
 {
     bool good = true;
 
+    /* Without clearing CURLOPT_CAPATH, curl would also trust the authorities of the system. */
     if (server->ca_data || server->ca_file)
         good = !curl_easy_setopt(easy, CURLOPT_CAPATH, NULL) &&
                set_pem(easy, server->ca_file, CURLOPT_CAINFO, server->ca_data, CURLOPT_CAINFO_BLOB);
@@ -142,6 +143,8 @@ static bool set_body(struct http_exchange *exchange, const struct http_request *
     bool good = true;
 
     if (body->data) {
+        /* CURLOPT_POSTFIELDS does not copy the data, and curl sends it after the caller has
+         * returned. */
         exchange->body = allocate(body->length + 1);
         memcpy(exchange->body, body->data, body->length);
         good = !curl_easy_setopt(easy, CURLOPT_POST, 1L) &&

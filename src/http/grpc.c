@@ -115,6 +115,7 @@ static int check_headers(struct exchange *exchange, struct error *error)
         what = text_format("it has the HTTP status %ld", status);
         return report_malformed(exchange, what, error);
     }
+    /* strchr(3) also finds the final zero, so the type may end here or go on with ';' or '+'. */
     if (!type || !text_starts_with(type, "application/grpc") ||
         !strchr(";+", type[strlen("application/grpc")]))
         return report_malformed(exchange, "it is not of the type application/grpc", error);
@@ -269,6 +270,7 @@ static int report_transport_error(const struct exchange *exchange, struct error 
 
 static int finish_exchange(const struct exchange *exchange, struct error *error)
 {
+    /* The status is usually a trailer. An answer without a body may have it among its headers. */
     const char *text = header_value(exchange, "grpc-status", CURLH_TRAILER | CURLH_HEADER);
     int status = 0;
 
@@ -373,6 +375,7 @@ static char *timeout_header(unsigned msec)
 static bool add_headers(struct exchange *exchange)
 {
     CLEANUP(free_ptr) char *timeout = timeout_header(exchange->call->timeout_msec);
+    /* gRPC requires "te: trailers". The empty "accept:" removes a default header of curl. */
     const char *const lines[] = {"content-type: application/grpc", "te: trailers",
                                  "accept:", timeout};
 

@@ -142,6 +142,7 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
     }
     if (*size) {
         server->handler->data(*state, data, *size);
+        /* libmicrohttpd expects the number of bytes that were not consumed. */
         *size = 0;
         return MHD_YES;
     }
@@ -209,6 +210,7 @@ static int server_listen(struct http_listener *server, const char *text, struct 
         return error_set(error, server->error_code, EINVAL,
                          "'%s' is not a valid address: use HOST:PORT, where HOST is an IP address",
                          text);
+    /* libmicrohttpd returns no reason, and not each of its failures sets errno. */
     errno = 0;
     server->daemon = start_daemon(server, addresses->ai_addr);
     freeaddrinfo(addresses);

@@ -18,6 +18,7 @@ static size_t printable_length(const char *text, size_t left)
 
     if (length == 1)
         return first >= 0x20 && first != 0x7f;
+    /* U+0080 to U+009F are control characters, too. */
     return length == 2 && first == 0xc2 && second < 0xa0 ? 0 : length;
 }
 
