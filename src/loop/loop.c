@@ -125,6 +125,7 @@ void loop_source_free(struct loop_source *source)
      * dispatch_event() skips the source. */
     source->freed = true;
     timer_heap_remove(&loop->timers, &source->timer);
+    /* Closing is not enough: epoll(7) watches a file as long as a forked child has it open. */
     if (source->fd >= 0)
         (void)epoll_ctl(loop->epoll, EPOLL_CTL_DEL, source->fd, NULL);
     if (source->kind != SOURCE_FD)
@@ -366,6 +367,8 @@ int loop_run(struct loop *loop)
     loop->stopped = false;
     loop->status = 0;
     while (!loop->stopped && loop->sources) {
+        /* With a virtual clock the loop never sleeps: when nothing is ready, time jumps to the next
+         * timer. */
         if (!loop->clock.jump)
             (void)run_round(loop, timeout_msec(loop));
         else if (!run_round(loop, 0) && !loop->stopped && !advance_clock(loop))
