@@ -110,6 +110,7 @@ static void on_event(struct loop_source *source, int fd, uint32_t events, void *
     (void)fd;
     if (events & EPOLLOUT)
         channel_flush(channel);
+    /* This includes EPOLLHUP and EPOLLERR: recv(2) returns the last messages, and then the end. */
     if (!channel->over && events & ~(uint32_t)EPOLLOUT)
         channel_receive(channel);
 }
@@ -137,6 +138,7 @@ int channel_new(struct loop *loop, int fd, channel_message_function *message,
 
 void channel_send(struct channel *channel, json_t *message)
 {
+    /* Compact JSON contains no newline, so a newline can end the message. */
     CLEANUP(free_ptr) char *line = json_dumps(message, JSON_COMPACT);
 
     json_decref(message);

@@ -307,6 +307,7 @@ static void forget_operation(struct executor *executor, const char *key)
     struct order order = {0};
     json_t *result = NULL;
 
+    /* The executor decides this itself, because an attacker may control the reconciler. */
     if (journal_look(executor->journal, key, &result) != JOURNAL_ENDED ||
         journal_order(executor->journal, key, &order) < 0 || !outcome_is_needed(&order, result))
         journal_forget(executor->journal, key);
@@ -393,7 +394,7 @@ static void on_stop(struct loop_source *source, const struct signalfd_siginfo *i
 
     (void)source;
     (void)info;
-    /* This process follows when that one has ended. */
+    /* The reconciler ends first, and its end stops this process. */
     if (executor->loop_process)
         (void)kill(executor->loop_process, SIGTERM);
     else

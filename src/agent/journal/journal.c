@@ -198,6 +198,7 @@ pid_t journal_process(struct journal *journal, const char *key)
     size_t length;
     int pid;
 
+    /* Without the lock the operation has ended, and another process may have its pid by now. */
     if (entry < 0 || !is_locked(entry) || file_read(entry, LOCK_FILE, 32, &text, &length) < 0 ||
         text_to_int(text, &pid) < 0 || pid <= 1)
         return 0;

@@ -285,6 +285,8 @@ struct task *node_adopt(struct node *node, const struct order *order)
     if (!order->uid || !order->container || order->kind == ORDER_LIST)
         return NULL;
     task = node_pod_task(node_get(node, order->uid), kind, order->container);
+    /* The order may be that of an earlier agent. New keys must not collide with its entry in the
+     * journal. */
     if (order->kind != ORDER_NOTIFY && task_serial(order->key) > task->serial)
         task->serial = task_serial(order->key);
     return task;

@@ -25,7 +25,7 @@ static struct order task_order(const struct step *step, const struct task *task)
 /* Whether the operation will really save or restore. */
 static bool is_certain(const struct task *task)
 {
-    /* In the protocol of ChReK alone, only the executor can see whether a container waits for a
+    /* In the standalone protocol, only the executor can see whether a container waits for a
      * restore. */
     return !task->request.invalid &&
            (task->kind == REQUEST_CAPTURE || task->request.protocol != PROTOCOL_STANDALONE);
@@ -134,7 +134,8 @@ static bool is_under_way(const struct task *task)
            (task->state == TASK_IDLE && task->attempts);
 }
 
-/* No controller waits for a Job in the protocol of ChReK alone. */
+/* Takes or drops the lease of the Job. The standalone protocol needs none, because no controller
+ * waits for its Job. */
 void task_update_lease(struct step *step, struct task *task)
 {
     const struct pod *pod = task->owner->pod;

@@ -162,8 +162,8 @@ static void take_prefetch_result(struct step *step, struct node_pod *pod, const 
     doublings =
         pod->prefetch_failures < DOUBLINGS_MAXIMUM ? pod->prefetch_failures : DOUBLINGS_MAXIMUM;
     pod->prefetch_failures++;
-    /* A failure is repeated as long as the pod exists: the snapshot may be created, or memory
-     * become free. */
+    /* The prefetch is tried again as long as the pod exists: the snapshot may be created later, or
+     * memory may become free. */
     pod->prefetch_not_before_usec = step->now_usec + ((uint64_t)PAUSE_LEAST_USEC << doublings);
     pod_check_at(step, pod, pod->prefetch_not_before_usec);
 }

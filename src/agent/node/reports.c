@@ -30,9 +30,8 @@ void task_close(struct step *step, struct task *task)
     pod_check_soon(step, task->owner);
 }
 
-/* In the protocol of ChReK alone, the operation notifies the workload itself; so does a restore in
- * all protocols. The result has "final" if that is done after a failure. An operation that was
- * killed could not do it. */
+/* Every restore notifies its workload itself, and so does a capture in the standalone protocol.
+ * After a failure, "final" in the result shows that it has. A killed operation has not. */
 static bool needs_notification(const struct task *task)
 {
     if (!task->wanted || task->notified)

@@ -196,6 +196,7 @@ void operation_restored(struct step *step, const struct event *event)
     if (!task || task->state != TASK_RUNNING)
         return;
     take_container(task, event->result);
+    /* The operation only watches the program from now on, so a queued restore can begin. */
     task->restored = true;
     task_report_soon(step, task);
     tasks_begin_queued(step);

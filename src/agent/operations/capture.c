@@ -185,8 +185,8 @@ static void write_signal_file(struct operation *operation, const struct error *f
     if (!operation->order->signal_file)
         return;
     text = verdict_text(operation, failure ? failure->message : NULL);
-    /* In the protocol of ChReK alone the workload waits for this file. It is written here, so that
-     * it does not depend on the agent. */
+    /* In the standalone protocol, the workload waits for this file. The operation writes it, so
+     * that it arrives even if the agent has ended. */
     if (notify_file(&operation->container, operation->order->signal_file, text, &error) < 0)
         operation_note(operation, "Could not notify the workload: %s", error.message);
     error_done(&error);
@@ -204,6 +204,7 @@ int operation_capture(struct operation *operation, struct error *error)
     r = operation_check_request(operation, &failure);
     if (r == 0)
         r = make_snapshot(operation, &failure);
+    /* If another attempt follows, the workload must keep waiting. */
     if (r == 0 || operation_is_final(operation, &failure))
         write_signal_file(operation, r < 0 ? &failure : NULL);
     if (r < 0)

@@ -218,6 +218,8 @@ int operation_check_pod(struct operation *operation, struct error *error)
     if (r == 0)
         r = order_check_pod(operation->order, pod, operation->settings, error);
     pod_unref(pod);
+    /* A refused order must not count as a failed attempt. Otherwise, a forged order could create
+     * the failure that allows a later one to kill the workload (outcome_settle). */
     if (r < 0)
         (void)json_object_set_new(operation->result, "not_running", json_true());
     return r;

@@ -68,6 +68,8 @@ static int open_container_directory(int root, const char *path)
 
         if (next)
             *next = 0;
+        /* Each level is resolved from the root, so that symbolic links mean what they do in the
+         * container. */
         below = file_open_in_root(root, rest, O_RDONLY | O_DIRECTORY, 0);
         if (below == -ENOENT && (mkdirat(directory, slash + 1, 0755) == 0 || errno == EEXIST))
             below = file_open_in_root(root, rest, O_RDONLY | O_DIRECTORY, 0);

@@ -21,6 +21,7 @@ void operation_note(struct operation *operation, const char *format, ...)
         notes = json_array();
         (void)json_object_set_new(operation->result, "notes", notes);
     }
+    /* A note may contain a file name, and json_string() refuses invalid UTF-8. */
     valid = text_to_utf8(text);
     (void)json_array_append_new(notes, json_string(valid));
 }
@@ -45,6 +46,7 @@ bool operation_is_final(struct operation *operation, const struct error *failure
 {
     bool final = operation->order->last || !is_temporary_code(failure->code);
 
+    /* A cancelled operation does not count as an attempt, not even as the last one. */
     if (error_is(failure, "interrupted"))
         return false;
     if (final)
@@ -92,6 +94,7 @@ int operation_find_container(struct operation *operation, struct error *error)
     }
     (void)json_object_set_new(operation->result, "container_id",
                               json_string(operation->container.id));
+    /* The journal keeps a success as long as this process lives (outcome_is_needed). */
     (void)json_object_set_new(operation->result, "first_process",
                               json_pack("{si sI}", "pid", (int)operation->container.pid,
                                         "start_time", (json_int_t)operation->container.start_time));

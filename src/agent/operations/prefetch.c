@@ -57,7 +57,7 @@ int operation_prefetch(struct operation *operation, struct error *error)
     struct snapshot *snapshot = NULL;
     int r;
 
-    /* Without a priority for I/O of its own, a process has the one that follows from this. */
+    /* This also lowers the priority for I/O, which the kernel derives from the nice value. */
     (void)setpriority(PRIO_PROCESS, 0, LOWEST_PRIORITY);
     r = operation_check_prefetch(operation, error);
     if (r == 0)

@@ -92,7 +92,7 @@ struct container_restore_request operation_restore_request(struct operation *ope
         .image_digest = operation->container.image_digest,
         .any_image = operation->settings->any_image || order->any_image,
         .any_files = operation->settings->any_files,
-        /* Pods that save and pods that restore have different ones, for example for signals. */
+        /* Sources and targets have different volumes, for example the one for the signal file. */
         .any_volumes = true,
         /* The replicas of a pod share their volumes. A log there is longer as soon as the first of
          * them runs. */
@@ -131,7 +131,7 @@ static int prepare_and_restore(struct operation *operation, struct error *error)
     return r < 0 ? r : restore_snapshot(operation, error);
 }
 
-/* The workload reads it as soon as it finds the sentinel. */
+/* Must precede the sentinel: the workload reads its new environment as soon as it finds that. */
 static void write_context(struct operation *operation)
 {
     struct error error = ERROR_INIT;

@@ -19,7 +19,7 @@ static void note_report(struct reporter *reporter, const char *message)
 
 static const struct reporter_operations reporter_operations = {.note = note_report};
 
-/* ChReK's agent has the second half of the members. */
+/* The members from "created_at" on have the names that ChReK's agent uses. */
 static json_t *describe_snapshot(const struct snapshot_entry *entry)
 {
     const json_t *container = entry->container;
@@ -57,6 +57,7 @@ static int run_order(struct operation *operation, struct error *error)
 {
     int r = operation_check_members(operation, error);
 
+    /* This only starts the query, so that it runs while the container is looked up. */
     if (r == 0 && !operation->settings->http_source)
         r = operation_query_pod(operation, error);
     if (r < 0)

@@ -56,6 +56,7 @@ static int join_group(const struct mount *mount)
     if (r < 0)
         return r;
     fd = open(members, O_WRONLY | O_CLOEXEC);
+    /* "0" stands for the process that writes it (cgroups(7)). */
     return fd < 0 ? -errno : file_write_all(fd, "0", 1);
 }
 

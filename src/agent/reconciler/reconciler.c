@@ -116,6 +116,7 @@ void reconciler_order(struct reconciler *reconciler, const struct order *order,
     struct direct_order *direct = allocate(sizeof *direct);
     struct order keyed = *order;
 
+    /* With the date, the key differs from those that an earlier agent has left in the journal. */
     *direct = (struct direct_order){
         .next = reconciler->direct_orders,
         .key = text_format("asked.%lld.%llu", (long long)loop_date(reconciler->loop),

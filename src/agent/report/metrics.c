@@ -180,6 +180,7 @@ static void print_histogram(struct buffer *page, const char *name, const char *l
     uint64_t sum = 0;
 
     for (size_t i = 0; i < BOUNDS; i++) {
+        /* In Prometheus, each bucket includes all lower ones. */
         sum += histogram->buckets[i];
         (void)buffer_printf(page, "%s_bucket{%s%sle=\"%g\"} %llu\n", name, labels, comma, bounds[i],
                             (unsigned long long)sum);

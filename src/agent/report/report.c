@@ -83,8 +83,8 @@ static json_t *condition_patch(struct kube_client *client, const struct report_o
     const char *type =
         options->request->kind == REQUEST_RESTORE ? CONDITION_RESTORED : CONDITION_CHECKPOINTED;
 
-    /* Other containers are not restored yet, and the condition says so since they began. A patch
-     * from here could arrive after that of the last one. */
+    /* Other containers are still being restored, which the condition already shows. Another "in
+     * progress" could arrive after the final result of the last container, and overwrite it. */
     if (options->pod_state == REPORT_RUNNING && options->state != REPORT_RUNNING)
         return NULL;
     /* A strategic merge patch merges conditions by their type, so the others of the pod stay. With

@@ -126,6 +126,7 @@ static bool is_name(const char *text)
 
 bool order_path_is_plain(const char *path)
 {
+    /* With a slash appended, the searches also find ".." or a slash at the end. */
     char *between = text_format("%s/", path);
     bool plain = path[0] == '/' && path[1] && strlen(path) < 4096 && !strstr(between, "/../") &&
                  !strstr(between, "//");
@@ -170,6 +171,7 @@ static int read_texts(const json_t *json, struct order *order, const char **ret_
         if (!value)
             continue;
         *ret_wrong = members[i].name;
+        /* A zero byte would hide the rest of the text from the checks. */
         if (!json_is_string(value) || json_string_length(value) != strlen(json_string_value(value)))
             return -EINVAL;
         if (!text_has_form(json_string_value(value), members[i].form))

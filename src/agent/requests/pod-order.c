@@ -68,9 +68,9 @@ struct order order_of_pod(const struct pod *pod, const struct pod_request *reque
 bool order_may_kill(const struct pod *pod, const struct pod_request *request,
                     const struct agent_settings *settings)
 {
-    /* In the protocol of ChReK alone the workload reads the failure from its signal file. In the
-     * others a source would wait for ever, and its Job with it; without a Job, nothing waits for
-     * its end. */
+    /* In the standalone protocol, the workload reads the failure from its signal file. In the
+     * others, a source would wait for ever, and its Job with it. Without a Job, nothing waits for
+     * its end; and a pod with LABEL_ELIGIBLE has work of its own. */
     return settings->kill_failed && request->protocol != PROTOCOL_STANDALONE &&
            (request->kind == REQUEST_RESTORE || (pod->job && !pod_label(pod, LABEL_ELIGIBLE)));
 }

@@ -76,6 +76,7 @@ static void read_status(struct pod_container *container, const json_t *status, b
     const char *scheme = id ? strstr(id, "://") : NULL;
     const json_t *ended = kube_get(status, "state", "terminated");
 
+    /* The kubelet writes "containerd://ID", but the runtime itself reports only the ID. */
     container->id = scheme && scheme[3] ? text_copy(scheme + 3) : NULL;
     container->running = json_is_object(kube_get(status, "state", "running"));
     container->ready = json_is_true(json_object_get(status, "ready"));

@@ -163,8 +163,8 @@ static int check_group(const struct pod *pod, struct pod_request *request, struc
     return 0;
 }
 
-/* A snapshot could contain the same failure. The container to be saved may still run, so it has to
- * be notified. */
+/* Refuses a capture if a container of the pod has failed, because the snapshot could contain the
+ * same failure. The container to be saved may still run, so it has to be notified. */
 static int check_other_containers(const struct pod *pod, const struct pod_request *request,
                                   struct error *error)
 {
@@ -214,6 +214,8 @@ static int add_request(const struct pod *pod, const struct protocol_rules *rules
         r = check_group(pod, added, error);
     if (r < 0)
         added->id = added->version = NULL;
+    /* These two checks also run after an error: an invalid request still becomes an order that
+     * notifies the workload, and must not keep an unchecked path. */
     if (check_paths(added, r < 0 ? NULL : error) < 0)
         r = -EINVAL;
     if (check_control(pod, added, r < 0 ? NULL : error) < 0) {
@@ -358,6 +360,7 @@ static int read_requests(const struct pod *pod, const struct protocol_rules *rul
         enum protocol spoken = protocol;
         struct pod_request request;
 
+        /* Both protocols use the same labels. Only the control directory distinguishes them. */
         if (protocol == PROTOCOL_SIGNALS && control_of(containers[i]))
             spoken = PROTOCOL_CONTROL;
         if (!rules->enabled[spoken])
@@ -372,7 +375,7 @@ static int read_requests(const struct pod *pod, const struct protocol_rules *rul
     return r;
 }
 
-/* Restore pods of ChReK alone have no label. */
+/* In the standalone protocol, targets have no label. */
 static bool is_standalone_target(const struct pod *pod)
 {
     const struct pod_container *container = default_container(pod);

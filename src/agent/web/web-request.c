@@ -141,6 +141,8 @@ static int order_checkpoint(struct web_request *request, const json_t *body)
     order.id = request->id;
     /* An order is valid only with a key. reconciler_order() sets the real one. */
     order.key = (char *)"unchecked";
+    /* The executor makes the same check, but its refusal would reach the client as a server
+     * error. */
     json = order_to_json(&order);
     r = order_from_json(json, &checked, &error);
     json_decref(json);
@@ -159,6 +161,7 @@ static int answer_checkpoint(struct web_request *request)
     bool ok;
     int r;
 
+    /* This is the second call for the request, after on_result() has resumed the connection. */
     if (request->result) {
         ok = json_is_true(json_object_get(request->result, "ok"));
         message =
