@@ -183,6 +183,8 @@ int cuda_restore_mapped(struct cuda_driver *driver, pid_t pid, const struct cuda
         args.gpu_pairs = map->pairs;
         args.gpu_pairs_count = (unsigned)map->count;
     } else {
+        /* The driver tries a restore only once. If the GPU lacks memory then, the process is
+         * lost. */
         failure = cuda_memory_await(pid, error);
         if (failure < 0)
             return failure;
@@ -227,6 +229,7 @@ int cuda_return_to_running(struct cuda_driver *driver, pid_t pid, struct error *
     int result;
 
     result = cuda_get_state(driver, pid, &state, &inner);
+    /* A process that has ended needs no recovery. */
     if (result < 0 && kill(pid, 0) < 0 && errno == ESRCH) {
         error_done(&inner);
         return 0;

@@ -269,6 +269,8 @@ static bool match_all(struct matching *m)
     memset(m->of_present, -1, sizeof m->of_present);
     sort_present(m);
     for (size_t i = 0; i < m->recorded_count; i++) {
+        /* A GPU that is still present starts as its own partner, and moves only if another needs
+         * it. */
         const struct cuda_gpu *same = gpu_find(m->present, m->present_count, m->recorded[i].uuid);
 
         if (same) {

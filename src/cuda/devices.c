@@ -119,6 +119,7 @@ static int devices_from_driver(struct cuda_devices *devices, struct error *error
     if (!driver.device_get_count || !driver.device_get || !driver.device_get_name ||
         !driver.device_get_uuid || !driver.device_total_mem)
         return error_set(error, "cuda-driver-broken", 0, "The CUDA driver can't list its devices");
+    /* No GPU is no error here, but cuda_driver_initialize() would report it as a broken driver. */
     if (driver.init(0) == STASIS_CU_ERROR_NO_DEVICE)
         return 0;
     result = cuda_driver_initialize(&driver, error);
@@ -246,6 +247,7 @@ void cuda_devices_limit(struct cuda_devices *devices, int directory, const char 
     }
     for (size_t i = 0; i < count; i++) {
         devices->gpus[i] = devices->gpus[from[i]];
+        /* The masks and the uses refer to GPUs by their indexes, which have changed. */
         devices->gpus[i].unreachable = reorder_bits(devices->gpus[i].unreachable, from, count);
         devices->gpus[i].nvlinks = reorder_bits(devices->gpus[i].nvlinks, from, count);
     }

@@ -83,6 +83,7 @@ static void symbols_load(struct cuda_driver *driver, bool versioned)
         if (symbols[i].versioned != versioned)
             continue;
         function = symbol_find(driver, &symbols[i]);
+        /* Two names may share a member. The later one wins, but only if the library has it. */
         if (function)
             memcpy((char *)driver + symbols[i].offset, &function, sizeof function);
     }
@@ -111,6 +112,7 @@ int cuda_driver_open(struct cuda_driver *ret_driver, struct error *error)
     if (result != STASIS_CU_SUCCESS)
         return error_set(error, "cuda-driver-broken", 0, "The CUDA driver does not work: \"%s\"",
                          cuda_result_text(&driver, result));
+    /* A second pass, because these look-ups need cuGetProcAddress and the version. */
     symbols_load(&driver, true);
     custom_storage_load(&driver);
     *ret_driver = driver;

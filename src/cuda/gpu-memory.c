@@ -78,6 +78,7 @@ int cuda_memory_check(const struct cuda_memory_need *needs, size_t count,
             if (replaces_gpu(present->gpus[gpu].uuid, needs[i].uuid, map))
                 needed += needs[i].bytes;
         }
+        /* A total of 0 means that the amounts are unknown. */
         if (needed <= present->gpus[gpu].memory_free || present->gpus[gpu].memory == 0)
             continue;
         needed_text = text_bytes(needed);
@@ -137,8 +138,8 @@ void cuda_memory_note(pid_t pid)
     }
 }
 
-/* Memory that the process still has is free for it. But the list of processes is read later than
- * the free memory, and may be newer: what others have is never free. */
+/* Counts the memory that the process still has as free. The list of processes is read after the
+ * free memory and may be newer, so the sum is limited to what other processes leave. */
 static void add_own_memory(struct cuda_devices *devices, size_t gpu, pid_t pid)
 {
     uint64_t *free_bytes = &devices->gpus[gpu].memory_free, others = 0, most;

@@ -46,6 +46,8 @@ struct leaf huge_pages_begin(const char *path)
         !strstr(setting, "[madvise]") ||
         leaf_start(change_setting, (void *)(uintptr_t)path, LEAF_OUTLIVES_PARENT, &leaf, NULL) < 0)
         return leaf;
+    /* The setting must have changed before the driver maps its memory. A failure only costs
+     * time. */
     (void)ipc_receive(leaf.socket, &byte, 1, NULL, 0, CHANGE_MSEC);
     return leaf;
 }

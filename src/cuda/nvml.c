@@ -156,6 +156,7 @@ static void peers_read(const struct nvml *nvml, struct cuda_devices *devices)
             if (i == k || nvml->get_handle(i, &device) != STASIS_NVML_SUCCESS ||
                 nvml->get_handle(k, &peer) != STASIS_NVML_SUCCESS)
                 continue;
+            /* The status is not a flag: 0 means that the GPUs have the capability. */
             if (nvml->get_p2p_status(device, peer, STASIS_NVML_P2P_READ, &reads) ==
                     STASIS_NVML_SUCCESS &&
                 reads != 0)

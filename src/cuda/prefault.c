@@ -73,6 +73,7 @@ static int run_prefault_thread(void *context, unsigned index, const atomic_bool 
 
         if (taken > prefault->end - prefault->start)
             break;
+        /* From the end, because the kernel populates the mapping from its beginning. */
         fault_in(prefault, prefault->pid, prefault->end - taken, HUGE_PAGE);
     }
     return 0;

@@ -121,7 +121,8 @@ static int staged_save(const struct device_group *group, int sink, struct error 
     CLEANUP(free_ptr) bool *saved = allocate((group->count + 1) * sizeof *saved);
     int r;
 
-    (void)pages; /* its end matters */
+    /* The variable exists only for its cleanup function. */
+    (void)pages;
     (void)sink;
     for (size_t i = 0; i < group->count; i++) {
         /* Other paths also use this function. Memory that has left a process on its path stays on

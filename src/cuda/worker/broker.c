@@ -24,6 +24,8 @@ enum {
 
 bool broker_owner_gone(struct broker *broker)
 {
+    /* poll(2) reports POLLHUP and POLLERR even without events. The pidfd is needed as well, because
+     * a child of the owner may keep the socket open. */
     struct pollfd poll_fds[2] = {{.fd = broker->owner, .events = 0},
                                  {.fd = broker->owner_pidfd, .events = POLLIN}};
 
@@ -72,6 +74,7 @@ static int admit_calls_once(struct broker *broker, struct cuda_process *processe
     struct worker_answer answer = {.processes = NULL};
     int r;
 
+    /* In this step, restore_tid carries the number of calls, and in the answer 1 for "idle". */
     for (size_t i = 0; i < count; i++)
         processes[i].restore_tid = (pid_t)calls[i];
     r = device_leaves_do(&broker->leaves, &request, 0, &answer, error);
@@ -148,6 +151,7 @@ static unsigned choose_round_limit(const struct worker_request *request, unsigne
         return 0;
     if (request->count > 1)
         limit = request->timeout_msec / GROUP_ROUNDS;
+    /* A short remainder is added to this round. The + 1 avoids 0, which means no limit. */
     return (unsigned)(left < limit + limit / 2 ? left + 1 : limit);
 }
 

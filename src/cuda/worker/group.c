@@ -206,6 +206,7 @@ static bool broker_wait(struct broker_client *broker)
     struct pollfd end;
     int status = 0;
 
+    /* The broker takes the closed socket for the end of its owner, and starts to clean up. */
     close_fd(&broker->leaf.socket);
     if (broker->leaf.pid <= 0)
         return false;
@@ -363,6 +364,7 @@ int cuda_group_admit_calls(struct cuda_group *group, const unsigned *calls, bool
         if (ret_idle[i])
             continue;
         gated[request.count] = group->processes[i];
+        /* In this step, restore_tid carries the number of calls, and in the answer 1 for "idle". */
         gated[request.count++].restore_tid = (pid_t)calls[i];
     }
     if (request.count == 0)
@@ -412,8 +414,8 @@ int cuda_group_get_memory_fd(struct cuda_group *group, size_t index, int *ret_fd
     if (r < 0)
         return r;
     fd = answer.fd;
-    /* CRIU can't save the descriptor that the process still has. It closes it when this one is
-     * safe. */
+    /* CRIU can't save the descriptor that the process still has. The process closes it after this
+     * confirmation that our copy has arrived. */
     received.step = STEP_CONFIRM_RECEIPT;
     r = broker_call(group->broker, &received, &answer, error);
     if (r == 0)

@@ -43,7 +43,8 @@ static int keeper_serve(int socket, void *context)
     struct pollfd owner;
 
     worker_isolate(&socket, "stasis-keeper");
-    /* A program that reads the owner's output until its end must not wait for this process. */
+    /* A program that reads the owner's output until its end must not wait for this process.
+     * Standard input is /dev/null by now. */
     (void)dup2(STDIN_FILENO, STDERR_FILENO);
     owner = (struct pollfd){.fd = pidfd_of(*(const pid_t *)context), .events = POLLIN};
     while (worker_request_receive(socket, space, IPC_WAIT_FOREVER, &request) == 0)
@@ -99,7 +100,7 @@ void keeper_done(struct broker *broker, bool needed)
         leaf_done(&broker->keeper);
 }
 
-/* When the process ends, its descriptors are closed. */
+/* Ends the keeper, which closes its descriptors of device memory. */
 void keeper_release(struct broker *broker)
 {
     leaf_done(&broker->keeper);

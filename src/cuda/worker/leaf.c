@@ -39,8 +39,8 @@ void worker_isolate(int *socket, const char *name)
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     interrupt_forget();
     (void)prctl(PR_SET_NAME, name);
-    /* The working directory's file system could not be unmounted. If the change fails, the old
-     * directory stays. */
+    /* The inherited working directory would keep its file system from being unmounted. A failure
+     * does no other harm. */
     if (chdir("/") < 0)
         errno = 0;
     /* The variable would hide GPUs that the other processes use. */
@@ -215,6 +215,7 @@ static bool request_serve(int socket, struct cuda_driver *driver, void *space)
     close_fd(&answer.fd);
     close_fd(&request.directory);
     error_done(&error);
+    /* After the answer, so that the owner does not wait for it. */
     if (request.step == STEP_PREPARE)
         warm_up_driver(driver, &request);
     return r == 0;

@@ -100,6 +100,7 @@ static int leaf_require(struct device_leaf *leaf, void *space, bool again, struc
     r = leaf_start(device_leaf_serve, NULL, LEAF_DIES_WITH_PARENT, &leaf->process, error);
     if (r < 0)
         return r;
+    /* A new leaf reports by itself whether it could load the driver. */
     r = leaf_await(leaf, space, &answer, error);
     leaf->started = r == 0;
     if (r < 0 && !leaf->dead)
@@ -228,6 +229,7 @@ int device_leaves_do(struct device_leaves *leaves, const struct worker_request *
 
         if (parts[i].begun <= 0)
             continue;
+        /* Also after a failure: an unread answer would be taken for that of the next request. */
         r = leaf_await(&leaves->leaves[i], leaves->space, &part, &own);
         parts[i].done = r == 0;
         /* A leaf that has died, or could not undo its part, leaves processes as they are. */

@@ -350,6 +350,7 @@ static void request_serve(struct broker *broker, struct broker_request *request,
     r = request_answer(broker, request, pidfd, &reply, &error);
     if (r < 0)
         keep_first_error(session, &error);
+    /* A report is the plugin's own error. It is kept for the owner, and not sent back. */
     error_pack(request->message == BROKER_REPORT ? 0 : r, &error, &reply.error);
     error_done(&error);
     (void)ipc_send(session->socket, &reply,

@@ -109,6 +109,7 @@ int quiesced_abort(struct broker *broker, struct error *error)
 {
     int first = 0;
 
+    /* Backwards, because quiesced_drop() moves the last entry into the gap. */
     for (size_t i = broker->quiesced_count; i-- > 0;) {
         const struct quiesced_process *quiesced = &broker->quiesced[i];
         struct error own = ERROR_INIT;
