@@ -76,7 +76,7 @@ static int rehearse_container(const struct capture_rehearsal *rehearsal,
 {
     CLEANUP(leaf_done) struct leaf container = LEAF_INIT;
     struct container_restore_request request = {
-        .options = *options, .rehearsal = true, .source = rehearsal->source};
+        .options = *options, .any_files = true, .rehearsal = true, .source = rehearsal->source};
     struct container_restore_result result = {0};
     int r = rehearsal_start_container(rehearsal->source, &container, &request.target, error);
 

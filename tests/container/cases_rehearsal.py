@@ -63,6 +63,14 @@ def test_volume(case, kind):
     counting.expect_count(2)
 
 
+def test_growing_file(case):
+    """A source that continues writes to its volume during the rehearsal."""
+    script = "exec 3<>/data/file; echo ready; while :; do echo x >&3; sleep 0.02; done"
+    source = case.run(usual(case), "busybox", ["sh", "-c", script], mounts=[(case.volume(), "/data")])
+    source.wait_text("ready")
+    expect_phase(case.checkpoint(source, "one", "--rehearse", "--leave-running"))
+
+
 def test_generations(case):
     """What was restored into a container is rehearsed, too."""
     runtime = usual(case)
@@ -148,6 +156,7 @@ def cases():
         case, terminal=True, userns=True, user="1000:1000")
     yield "rehearsed, a user that is not root", lambda case: test_counter(case, user="1000:1000")
     yield "rehearsed, what was restored", test_generations
+    yield "rehearsed, while a file grows", test_growing_file
     yield "rehearsed, and withdrawn", test_withdrawn
     yield "rehearsed, with too little memory", test_memory_limit
     yield "rehearsed, what was restored in a user namespace", test_restored_in_user_namespace
