@@ -416,6 +416,14 @@ def test_podman_without_root(case):
     equal(following, last + 1)
 
 
+def test_personalities(case):
+    """The first process of a container counts like any other."""
+    script = "setarch -R sh -c 'echo ready; exec sleep 1000'; true"
+    source = case.run(usual(case), "python", ["sh", "-c", script], seccomp=False)
+    source.wait_text("ready")
+    case.product.refused("personality", "checkpoint", "--pid", source.pid, "--id", "one")
+
+
 def test_watch(case):
     runtime = usual(case)
     source, counting = start(case, runtime, "distroless", workload("inotify"))
@@ -478,6 +486,7 @@ def cases(kinds):
     yield "a file of a volume by a name that is gone", test_linked_in_volume
     for names in (("containerd 1.7", "runc"), ("containerd 2.1", "crun"), ("podman", "crun")):
         yield f"user namespace, {' '.join(names)}", test_user_namespace, *names
+    yield "different personalities", test_personalities
     yield "what is watched in the image", test_watch
     yield "a user that is not root", test_user
     yield "terminal, and a target without", test_terminal

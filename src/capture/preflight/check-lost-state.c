@@ -227,8 +227,10 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
 /* Restored processes inherit the execution domain of CRIU, so all must have the same. */
 static void check_personality(struct inspection *inspection)
 {
+    const struct preflight_request *request = inspection->request;
     /* The root process that `run` adds has the default domain and is skipped. */
-    size_t first = inspection->request->entered && inspection->count > 1 ? 1 : 0;
+    size_t first = request->entered && request->main && request->main != request->root &&
+                   inspection->count > 1;
     CLEANUP(free_ptr) pid_t *pids = allocate((inspection->count + 1) * sizeof *pids);
     bool any = false;
 
