@@ -44,7 +44,7 @@ static const char *find_password(const char *argument, const char **ret_end)
     if (!user)
         return NULL;
     user += strlen("://");
-    end = memchr(user, '@', strcspn(user, "/?# "));
+    end = memrchr(user, '@', strcspn(user, "/?# "));
     password = end ? memchr(user, ':', (size_t)(end - user)) : NULL;
     *ret_end = end;
     return password ? password + 1 : NULL;

@@ -27,6 +27,7 @@ static void test_secrets_are_hidden(void **state)
     expect("-H", "Authorization: Bearer abc", "Authorization:***");
     expect("--hfToken", "abc", "***");
     expect(NULL, "redis://user:pass@host:6379/0?x=@", "redis://user:***@host:6379/0?x=@");
+    expect(NULL, "postgres://me@server:p@ss@host/db", "postgres://me@server:***@host/db");
     expect("--store", "--url=https://me:secret@host/a", "--url=https://me:***@host/a");
 }
 
