@@ -129,6 +129,8 @@ int file_write_atomic(int directory, const char *path, const void *data, size_t 
     return r;
 }
 
+enum { OPEN_ATTEMPTS = 128 };
+
 static int open_how(int directory, const char *path, int flags, mode_t mode, uint64_t resolve)
 {
     /* Unlike open(2), openat2(2) refuses a mode if it creates no file. */
@@ -137,8 +139,13 @@ static int open_how(int directory, const char *path, int flags, mode_t mode, uin
         .mode = (flags & O_CREAT) ? mode : 0,
         .resolve = resolve,
     };
-    long fd = syscall(SYS_openat2, directory, path, &how, sizeof how);
+    unsigned attempts = OPEN_ATTEMPTS;
+    long fd;
 
+    /* The kernel gives up at ".." if anything on the machine is renamed or mounted meanwhile. */
+    do
+        fd = syscall(SYS_openat2, directory, path, &how, sizeof how);
+    while (fd < 0 && errno == EAGAIN && --attempts > 0);
     return fd < 0 ? -errno : (int)fd;
 }
 

@@ -38,7 +38,7 @@ static bool may_open(int root, const struct criu_file *file)
 
     /* Missing files come with the snapshot. */
     if (fd < 0)
-        return fd != -EACCES;
+        return fd != -EACCES && fd != -EAGAIN;
     /* Devices and pipes are left to the control groups and to their owners. */
     if (fstat(fd, &st) < 0 || !S_ISREG(st.st_mode))
         return true;
