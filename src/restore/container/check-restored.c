@@ -95,16 +95,19 @@ static bool may_open_again(const struct container_restore *restore, int director
     return wanted && faccessat(file, "", wanted, AT_EMPTY_PATH | AT_EACCESS) == 0;
 }
 
-/* Returns whether the target's user may have the file open, by owner and mode only. */
-static bool may_have_open(const struct container_restore *restore, const struct stat *st)
+/* Returns whether the target's user may have the file open, by owner and mode only. `link` is its
+ * entry in /proc. */
+static bool may_have_open(const struct container_restore *restore, const struct stat *st,
+                          const struct stat *link)
 {
+    mode_t rights = link->st_mode & S_IWUSR ? st->st_mode & (S_IWGRP | S_IWOTH) : st->st_mode;
     const struct credentials *own = &restore->authority.credentials;
     uint32_t user = id_as_inside(&restore->target.ids.users, st->st_uid);
     uint32_t group = id_as_inside(&restore->target.ids.groups, st->st_gid);
 
     /* The owner could have opened it whatever its mode is now. */
     return !needs_permission(st) || user == own->users[0] ||
-           (st->st_mode & (credentials_have_group(own, group) ? S_IRWXG : S_IRWXO)) ||
+           (rights & (credentials_have_group(own, group) ? S_IRWXG : S_IRWXO)) ||
            is_input_or_output(restore, st);
 }
 
@@ -131,10 +134,11 @@ static int check_files_in(const struct container_restore *restore, int process, 
         return error_set(error, "process-unreadable", errno, "Can't read %s of restored process %d",
                          list, (int)pid);
     while ((entry = readdir(directory))) {
-        struct stat st;
+        struct stat st, link;
 
         if (entry->d_name[0] == '.' || fstatat(fd, entry->d_name, &st, 0) < 0 ||
-            may_have_open(restore, &st) || may_open_again(restore, fd, entry->d_name))
+            fstatat(fd, entry->d_name, &link, AT_SYMLINK_NOFOLLOW) < 0 ||
+            may_have_open(restore, &st, &link) || may_open_again(restore, fd, entry->d_name))
             continue;
         return refuse_file(fd, entry->d_name, pid, error);
     }
