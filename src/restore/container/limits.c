@@ -101,6 +101,7 @@ static int read_nice_value(pid_t thread)
 static int lower_priority(pid_t thread, pid_t like, bool *lowered)
 {
     const struct sched_param none = {0};
+    struct sched_param its, limit;
     int scheduler = sched_getscheduler(thread), own = sched_getscheduler(like);
     int disk = (int)syscall(SYS_ioprio_get, IOPRIO_WHO_PROCESS, thread);
     int r = 0;
@@ -111,6 +112,11 @@ static int lower_priority(pid_t thread, pid_t like, bool *lowered)
     if (scheduler != own && scheduler != SCHED_OTHER && scheduler != SCHED_BATCH &&
         scheduler != SCHED_IDLE) {
         r = sched_setscheduler(thread, SCHED_OTHER, &none);
+        *lowered = true;
+    }
+    if (r == 0 && sched_getparam(thread, &its) == 0 && sched_getparam(like, &limit) == 0 &&
+        its.sched_priority > limit.sched_priority) {
+        r = sched_setparam(thread, &limit);
         *lowered = true;
     }
     if (r == 0 && read_nice_value(thread) < read_nice_value(like)) {
