@@ -17,6 +17,7 @@ struct client {
 };
 
 struct http_connection {
+    struct MHD_Connection *handle;
     int fd;
     struct client client;
     uint64_t since; /* time at which the connection became ready for a request */
@@ -94,7 +95,8 @@ struct http_connection *http_connection_new(struct http_connections *connections
     if (connections->count >= HTTP_CONNECTIONS_MAXIMUM - HTTP_CONNECTIONS_SPARE)
         close_excess_connection(connections);
     next = allocate(sizeof *next);
-    *next = (struct http_connection){.fd = fd->connect_fd,
+    *next = (struct http_connection){.handle = connection,
+                                     .fd = fd->connect_fd,
                                      .client = find_client_address(address->client_addr),
                                      .since = now_usec};
     connections->list[connections->count++] = next;
@@ -128,6 +130,18 @@ void http_connection_answered(struct http_connection *connection, uint64_t now_u
 {
     connection->waits = false;
     connection->since = now_usec;
+}
+
+void http_connections_resume_all(struct http_connections *connections)
+{
+    for (size_t i = 0; i < connections->count; i++) {
+        struct MHD_Connection *handle = connections->list[i]->handle;
+        const union MHD_ConnectionInfo *info =
+            MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_SUSPENDED);
+
+        if (info && info->suspended)
+            MHD_resume_connection(handle);
+    }
 }
 
 void http_connections_expire(struct http_connections *connections, uint64_t now_usec)

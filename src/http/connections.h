@@ -37,6 +37,9 @@ bool http_connection_wait(struct http_connections *connections, struct http_conn
 /* Marks a connection whose request was answered. The time limit for the next request begins. */
 void http_connection_answered(struct http_connection *connection, uint64_t now_usec);
 
+/* Resumes all suspended connections. With any of those, MHD_stop_daemon() aborts the program. */
+void http_connections_resume_all(struct http_connections *connections);
+
 /* Closes connections that did not send a complete request in time. This includes clients that send
  * it very slowly, which the timeout of libmicrohttpd does not catch. */
 void http_connections_expire(struct http_connections *connections, uint64_t now_usec);

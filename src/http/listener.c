@@ -259,6 +259,7 @@ void http_listener_free(struct http_listener *server)
         return;
     loop_source_free(server->source);
     loop_source_free(server->timer);
+    http_connections_resume_all(&server->connections);
     if (server->daemon)
         MHD_stop_daemon(server->daemon);
     free(server);
