@@ -54,6 +54,7 @@ struct executor {
     struct running *running;
     struct loop_source *poll;
     pid_t loop_process;
+    bool stopping;
     char *driver; /* version of NVIDIA's kernel module at the start; NULL: none */
 };
 
@@ -375,7 +376,9 @@ static void on_end(const struct error *error, void *context)
     struct executor *executor = context;
 
     (void)error;
-    loop_stop(executor->loop, STATUS_BROKEN);
+    /* A reconciler that was asked to stop closes its channel first. Its exit status follows. */
+    if (!executor->stopping)
+        loop_stop(executor->loop, STATUS_BROKEN);
 }
 
 static void on_loop_process(struct loop_source *source, pid_t pid, int status, void *context)
@@ -394,6 +397,7 @@ static void on_stop(struct loop_source *source, const struct signalfd_siginfo *i
 
     (void)source;
     (void)info;
+    executor->stopping = true;
     /* The reconciler ends first, and its end stops this process. */
     if (executor->loop_process)
         (void)kill(executor->loop_process, SIGTERM);
