@@ -73,7 +73,12 @@ static void on_signal(struct loop_source *source, const struct signalfd_siginfo 
     struct snapshot_operator *self = context;
 
     (void)info;
-    loop_source_free(source); /* a second signal ends the program immediately */
+    (void)source;
+    /* After a second signal, the leases are left to expire. */
+    if (self->resigning > 0) {
+        loop_stop(self->loop, 0);
+        return;
+    }
     self->resigning =
         1 + (self->graphs ? 1 : 0) + (self->snapshots ? (unsigned)SNAPSHOT_CONTROLLERS : 0);
     planner_stop(checkpoints_planner(self->checkpoints), on_resigned, self);
