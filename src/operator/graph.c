@@ -164,8 +164,7 @@ static bool plan_set(struct plan *plan, const struct component *component, const
     }
     patch = json_object();
     if (kube_number(there, "spec", "replicas") != replicas)
-        (void)json_object_update_recursive(patch,
-                                           json_pack("{s{si}}", "spec", "replicas", replicas));
+        (void)json_object_set_new(patch, "spec", json_pack("{si}", "replicas", replicas));
     /* The annotation shows whether the template must change. The templates can't be compared,
      * because the API server adds default values to them. */
     if (!text_equal(kube_annotation(there, ANNOTATION_RESTORES), restores)) {
