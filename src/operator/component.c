@@ -297,12 +297,14 @@ json_t *component_service(const json_t *graph, const struct component *component
     {
         /* Kubernetes requires a name for each port of a Service that has several. */
         CLEANUP(free_ptr) char *plain = text_format("port-%zu", i);
+        const char *protocol = kube_text(port, "protocol");
         int number = (int)kube_number(port, "containerPort");
 
         (void)json_array_append_new(
-            ports, json_pack("{ss si si}", "name",
-                             kube_text(port, "name") ? kube_text(port, "name") : plain, "port",
-                             number, "targetPort", number));
+            ports,
+            json_pack("{ss si si ss}", "name",
+                      kube_text(port, "name") ? kube_text(port, "name") : plain, "port", number,
+                      "targetPort", number, "protocol", protocol ? protocol : "TCP"));
     }
     if (json_array_size(ports) == 0) {
         json_decref(ports);

@@ -357,10 +357,11 @@ static void test_earlier_checkpoint_stays(void **state)
     free(now.name);
 }
 
-static void set_port(struct bench *bench, int port)
+static void set_port(struct bench *bench, int port, const char *protocol)
 {
-    (void)json_object_set_new(kube_get(worker(bench), "extraPodSpec", "mainContainer"), "ports",
-                              json_pack("[{ss si}]", "name", "http", "containerPort", port));
+    (void)json_object_set_new(
+        kube_get(worker(bench), "extraPodSpec", "mainContainer"), "ports",
+        json_pack("[{ss si ss*}]", "name", "http", "containerPort", port, "protocol", protocol));
 }
 
 /* The Service has the ports of the pods that serve: the new ones when all of them are ready. */
@@ -371,7 +372,7 @@ static void test_changed_port(void **state)
     json_t *service;
     const json_t *patch;
 
-    set_port(bench, 8000);
+    set_port(bench, 8000, NULL);
     has_generations(bench, &now, &now);
     service = json_deep_copy(planned(bench, "create services/"));
     /* as the API server completes it */
@@ -381,7 +382,7 @@ static void test_changed_port(void **state)
     make_plan(bench);
     assert_null(planned(bench, "patch services/"));
     free(now.name);
-    set_port(bench, 9000);
+    set_port(bench, 9000, "UDP");
     (void)json_object_set_new(worker(bench), "componentType", json_string("worker"));
     has_generations(bench, &now, &now);
     now.ready = 0;
@@ -390,6 +391,8 @@ static void test_changed_port(void **state)
     now.ready = 1;
     make_plan(bench);
     patch = planned(bench, "patch services/");
+    assert_string_equal(kube_text(json_array_get(kube_get(patch, "spec", "ports"), 0), "protocol"),
+                        "UDP");
     assert_int_equal(kube_number(json_array_get(kube_get(patch, "spec", "ports"), 0), "port"),
                      9000);
     assert_string_equal(kube_text(patch, "spec", "selector", LABEL_COMPONENT_TYPE), "worker");
