@@ -43,8 +43,7 @@ static bool delete_running_job_first(struct plan *plan, bool *ret_known)
     *ret_known = !name || plan_lookup(plan, &kube_jobs, name, &job);
     if (!job || !checkpoint_owns_job(plan->object, job))
         return false;
-    /* The Job still exists until its pod has ended, so keep waiting after the deletion has
-     * begun. */
+    /* Its pod is deleted in the background, and the agent then cancels the checkpoint. */
     if (!kube_get(job, "metadata", "deletionTimestamp"))
         changes_remove(plan->changes, &kube_jobs, kube_namespace(job), name, kube_uid(job));
     return true;

@@ -145,7 +145,10 @@ static bool is_shared(const struct kube_cache *cache, const struct plan *plan)
     const struct kube_cached *self = kube_cache_find(cache, plan->key), *found = NULL;
 
     while ((found = kube_cache_next(cache, BY_ID, id, found))) {
-        if (found != self && has_begun(found->value))
+        const struct known_checkpoint *other = found->value;
+
+        /* Two objects that are deleted together must not leave the snapshot to each other. */
+        if (found != self && has_begun(other) && !other->deleted)
             return true;
     }
     return false;
