@@ -139,6 +139,11 @@ static int read_target_pod(struct restoring *restoring, struct error *error)
         return r == -ENOENT ? error_wrap(error, r, "The pod was deleted") : r;
     if (!pod) /* temporary failure of the server */
         return 0;
+    if (!kube_annotation(pod, ANNOTATION_TARGETS)) {
+        json_decref(pod);
+        return error_set(error, "pod-ended", 0,
+                         "The pod was replaced, or has lost the annotation " ANNOTATION_TARGETS);
+    }
     json_decref(restoring->pod);
     restoring->pod = pod;
     return 0;
