@@ -36,7 +36,9 @@ static json_t *keep_known(const json_t *map)
 static void read_environment(struct pod_container *container, const json_t *list)
 {
     container->environment = allocate((size_of(list) + 1) * sizeof *container->environment);
-    for (size_t i = 0; i < size_of(list); i++) {
+    /* From the end, because Kubernetes uses the last of several variables with one name. */
+    for (size_t i = json_array_size(list);
+         i-- > 0 && container->environment_count < PARTS_MAXIMUM;) {
         const json_t *variable = json_array_get(list, i);
         const char *name = kube_text(variable, "name");
         const char *value = kube_text(variable, "value");

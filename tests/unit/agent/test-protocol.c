@@ -444,6 +444,22 @@ static void test_groups(void **state)
                        "pod-group");
 }
 
+static void test_last_of_many_variables(void **state)
+{
+    struct buffer list = BUFFER_INIT(1 << 20);
+    struct pod *pod;
+
+    (void)state;
+    for (int i = 0; i <= 300; i++)
+        (void)buffer_printf(&list, "%s{\"name\": \"%s\", \"value\": \"%d\"}", i ? "," : "",
+                            i % 300 ? "OTHER" : "DYN_RESTORE_MARKER_FILE", i);
+    pod = make_pod(&(struct parts){.environment = list.data});
+    assert_string_equal(container_variable(pod_container(pod, "main"), "DYN_RESTORE_MARKER_FILE"),
+                        "300");
+    pod_unref(pod);
+    buffer_done(&list);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -463,6 +479,7 @@ int main(void)
         cmocka_unit_test(test_ordinary_pods),
         cmocka_unit_test(test_id_alone),
         cmocka_unit_test(test_groups),
+        cmocka_unit_test(test_last_of_many_variables),
         cmocka_unit_test(test_wrong_label_values),
     };
 
