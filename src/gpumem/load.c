@@ -142,6 +142,7 @@ static int link_process(struct device_load *load, size_t index, struct error *er
         struct loaded_object *object = &load->processes[index].objects[recorded->same[i].object];
         struct loaded_object *first = find_first(load, &recorded->same[i]);
 
+        /* export_object() follows only one reference, so they must not form a chain. */
         if (!first || first == object || first->first || object->is_first)
             return error_set(error, "snapshot-manifest", EBADMSG,
                              "The manifest's list of shared GPU memory is invalid");
@@ -210,6 +211,8 @@ static int locate_loaded_extent(void *context, const struct extent *extent, cons
         return 0;
     if (!object)
         return device_fill_misplaced(extent, error);
+    /* Shared memory has extents only for its first object. The others are never allocated, so a
+     * wait for them would not end. */
     r = object->first ? -EBADMSG : await_object(object, stop);
     if (r < 0)
         return r;

@@ -158,6 +158,7 @@ static void mix_gpus(struct device_save *save)
         return;
     for (size_t i = 0; i < save->object_count; i++)
         total += save->sizes[i];
+    /* Each boundary between two steps splits at most one object. */
     count = save->object_count + total / GPU_STEP + save->gpus.count;
     pieces = allocate(count * sizeof *pieces);
     sizes = allocate(count * sizeof *sizes);

@@ -110,6 +110,7 @@ int mappings_save(struct mapping_gpus *gpus, const struct stasis_cu_checkpoint_s
     r = bulk_sink_new(writer->bulk, STORED_SHARDS, device_pieces_identify, &pieces, &sink, error);
     if (r < 0)
         return r;
+    /* The job for the previous process has not returned its buffers (pinned_put()). */
     gpus->pinned.used = 0;
     r = copy_run(&(struct copy_job){.sizes = sizes,
                                     .count = storage->mapping_count,

@@ -112,6 +112,7 @@ int stored_open(int directory, pid_t inner, struct bulk **ret_bulk,
     if (r < 0)
         return r;
     own = file_open_beneath(directory, path, O_RDONLY | O_DIRECTORY, 0);
+    /* After stored_adopt(), the extents of the process are in the bulk data of the snapshot. */
     r = bulk_open_directory(own >= 0 ? own : directory, ret_bulk, error);
     if (r < 0)
         return r;

@@ -180,6 +180,7 @@ static struct memory_mapping *find_freed(void)
     /* During a capture, the driver must not be asked about events. */
     if (!some_freed || allocate_captures_running())
         return NULL;
+    /* The loop sets it again if any freed mapping remains, even one that is still in use. */
     some_freed = false;
     count = memory_range(0, UINT64_MAX, &first);
     for (size_t i = 0; i < count; i++) {

@@ -14,7 +14,7 @@
 enum { CLOSE_ON_EXEC = 1 }; /* MFD_CLOEXEC, which older C libraries lack */
 
 /* The program may have closed a descriptor, and its number be that of another device of the driver.
- * So only the kernel's word counts; where it is not allowed to give it, the descriptor stays. */
+ * So kcmp(2) compares the open files. Where that is not permitted, the descriptor stays. */
 static bool is_same_file(int a, int b)
 {
     pid_t self = getpid();

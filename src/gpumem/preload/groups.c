@@ -83,6 +83,7 @@ static void replace_group(int number)
     bool any = false;
 
     for (int i = 0; i < count; i++) {
+        /* No slot may be left out, because the other objects know their descriptors by position. */
         left[i] = kept[number].gone[i] ? null : fds[i];
         any = any || !kept[number].gone[i];
     }
@@ -106,6 +107,7 @@ void groups_remove(int number, uint32_t slot)
     if (number >= 0)
         kept[number].gone[slot] = kept[number].stale = true;
     for (int i = 0; i < VAULT_GROUPS; i++) {
+        /* Other groups are stale, too, if an earlier attempt to replace them has failed. */
         if (!kept[i].stale || kept[i].fd == 0)
             continue;
         vault_raise_limit(&before);

@@ -355,6 +355,7 @@ int memory_hand_over(int *ret_vault, struct gpumem_reply *reply)
         objects[i].handle = 0;
     }
     groups_clear();
+    /* After all steps that can fail, because only memory_take_back() restores the stacks. */
     stacks_free();
     *ret_vault = vault;
     return 0;

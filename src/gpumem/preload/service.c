@@ -201,6 +201,7 @@ static bool client_waits(int reply_socket)
 {
     struct pollfd client = {.fd = reply_socket};
 
+    /* No events are requested, so poll(2) reports only a closed peer or an error. */
     return reply_socket >= 0 && poll(&client, 1, 0) == 0;
 }
 
@@ -246,6 +247,7 @@ static void serve_request(const struct gpumem_request *request, const int receiv
     reply.state = state;
     reply.client = gate_owner;
     reply.unmovable = unmovable_kinds();
+    /* Unlike GPUMEM_CLOSE, GPUMEM_ADMIT leaves the gate closed after a timeout. */
     if (!service_send(received[0], &reply, sizeof reply,
                       request->step == GPUMEM_HAND_OVER && reply.result == 0 ? vault : -1) &&
         (reply.result == 0 || request->step == GPUMEM_ADMIT))

@@ -44,6 +44,7 @@ void stacks_free(void)
 
 stasis_cu_result stacks_restore(void)
 {
+    /* A context leaves the list only when it has its stacks, so a repetition continues there. */
     for (; former_count > 0; former_count--) {
         stasis_cu_result result = driver.ctx_set_current(former[former_count - 1].context);
 
