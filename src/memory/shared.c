@@ -155,6 +155,8 @@ int select_shared(const struct memory_process *processes, size_t count,
             continue;
         owner = find_shared_page_owner(&sharing, i);
         r = share_process(&sharing, next, owner, &next, error);
+        /* A process without references has its shared pages in its own images, so its children can
+         * refer to it. */
         if (selection->shared_count > before)
             owners[i] = owner;
     }

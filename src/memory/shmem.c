@@ -58,6 +58,7 @@ static bool seek_contents(struct shmem_cursor *cursor)
     if (hole < 0)
         return false;
     cursor->done = (uint64_t)data;
+    /* The object may end within a page. Extents have whole pages, so CRIU saves that one. */
     cursor->hole = (uint64_t)hole / PAGE * PAGE;
     return cursor->done < cursor->hole;
 }
