@@ -62,6 +62,7 @@ static void *provide_buffer(void *context, size_t size)
 {
     struct shard_output *end = context;
 
+    /* Data can be read directly into the shard only if it is stored unchanged. */
     return end->compression == COMPRESSION_NONE ? shard_writer_buffer(&end->writer, size) : NULL;
 }
 
@@ -91,6 +92,7 @@ static int compress_piece(struct shard_output *end, const void *data, struct ext
                      : compressor_choose(&end->compressor, data, extent->length, end->writer.speed);
     if (method != COMPRESSION_NONE)
         r = compressor_pack(&end->compressor, method, data, extent->length, &length);
+    /* Extents are padded to whole blocks, so compression has to save at least one. */
     if (r < 0 || length == 0 || length + EXTENT_ALIGNMENT > extent->length)
         return r;
     extent->form = method == COMPRESSION_LZ4 ? EXTENT_LZ4 : EXTENT_ZSTD;

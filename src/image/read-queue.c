@@ -117,6 +117,8 @@ int read_queue_next(struct read_queue *queue, const void **ret_data, struct erro
     const struct read_slot *slot = &queue->slots[index % DEPTH];
     int r = 0;
 
+    /* The slot of the previous extent is reused only now, because the caller had its data until
+     * this call. */
     while (r == 0 && queue->started < queue->count && queue->started < index + DEPTH)
         r = start_queued_read(queue, queue->started++);
     if (r == 0)

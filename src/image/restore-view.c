@@ -121,6 +121,7 @@ static int copy_files(const struct view_files *files, struct error *error)
 static int make_directories(int view, const struct manifest *manifest, struct error *error)
 {
     for (size_t i = 0; i < manifest->directory_count; i++) {
+        /* The list is sorted, so a directory comes after its parent. */
         if (mkdirat(view, manifest->directories[i], 0700) < 0 && errno != ENOENT)
             return error_set(error, "image-view", errno, "Can't create '%s'",
                              manifest->directories[i]);
@@ -135,6 +136,7 @@ static int mount_file(int stored, int view, const struct manifest_file *file)
 
     if (from < 0)
         return 0;
+    /* Without O_EXCL, because add_large_files() makes a second attempt on older kernels. */
     to = file_open_beneath(view, file->path, O_WRONLY | O_CREAT, 0600);
     if (to < 0)
         return to == -ENOENT ? 0 : to;
