@@ -87,6 +87,7 @@ static int start_device_load(struct resume *resume, struct error *error)
     files = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (files < 0)
         return error_set(error, "suspension-damaged", errno, "Can't open %s", path);
+    /* The map may be freed on return: only the leaf reads it, which has a copy from fork(2). */
     r = cuda_device_map_parse(resume->device_map, &map, error);
     if (r == 0)
         r = bulk_open_directory(files, &bulk, error);

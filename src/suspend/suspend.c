@@ -135,6 +135,7 @@ static int start_device_copy(struct suspend *suspend, struct error *error)
 
         if (!uses_direct_path(&group->processes[i]))
             continue;
+        /* The same processes get the memory back, so the files use the pids of the record. */
         source->inner = group->processes[i].pid;
         r = cuda_group_get_memory_fd(group, i, &source->vault, error);
         suspend->count += r == 0;
