@@ -90,6 +90,7 @@ static int reply_receive(struct broker_reply *reply, int (*idle)(void *), void *
         ssize_t received = ipc_receive(channel, reply, sizeof *reply, NULL, 0, TICK_MSEC);
         int r;
 
+        /* A reply ends with its message, so its length varies. */
         if (received > (ssize_t)offsetof(struct broker_reply, error.message) &&
             ((const char *)reply)[received - 1] == '\0')
             return 0;

@@ -175,6 +175,7 @@ static int resume_devices_late(int pid)
         return -ENOTSUP;
     r = restore_failed ? -ECANCELED : task_offer(pid, BROKER_LOAD);
     if (r < 0) {
+        /* This task may not be in the list of restore_give_up() yet. */
         (void)kill(pid, SIGKILL);
         restore_give_up();
         return r;
