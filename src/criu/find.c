@@ -94,6 +94,7 @@ static int open_kernel_cache(const char *criu)
     CLEANUP(free_ptr) char *path = kernel_cache_path(criu);
     int fd = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
 
+    /* 0 means none here, so that a struct criu_installation of zeros owns no descriptor. */
     return fd > 0 ? fd : 0;
 }
 

@@ -89,6 +89,7 @@ static int keep_first_guard(void *context)
     struct undo_log *undo_log = context;
 
     block_signals();
+    /* CRIU must not begin before the second guard traces this one. */
     (void)await_change(&undo_log->watched);
     guard_criu(undo_log);
     return 0;
@@ -184,6 +185,7 @@ void criu_guard_done(struct criu_guard *guard)
 
 void criu_guard_finish(struct criu_guard *guard)
 {
+    /* CRIU has ended before it wrote its id. An invalid one ends the guard's wait for it. */
     if (guard->pid > 0 && __atomic_load_n(&guard->undo_log->criu, __ATOMIC_SEQ_CST) == 0)
         change_futex(&guard->undo_log->criu, UINT32_MAX);
     if (guard->pid > 0) {

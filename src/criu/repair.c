@@ -248,6 +248,7 @@ static void repair_stopped(struct undo_log *log, pid_t thread, bool removes)
     } else if (log->thread == thread || log->patch_count > 0) {
         return; /* it would crash, so it stays stopped */
     }
+    /* A process that a user had stopped before the checkpoint stays stopped. */
     if (!was_stopped(log, thread))
         (void)syscall(SYS_tkill, thread, SIGCONT);
     log->halted = 0;
@@ -389,6 +390,8 @@ void repair_processes(struct undo_log *log, pid_t tracee)
         (void)syscall(SYS_tkill, thread, SIGSTOP);
     __atomic_store_n(&log->guarded, GUARD_REPAIRS, __ATOMIC_SEQ_CST);
     (void)ptrace(PTRACE_CONT, tracee, NULL, NULL);
+    /* The first guard was killed, and CRIU may only be stopped. It has to end, because a thread can
+     * have only one tracer. */
     if (criu >= 0 && !again && tracee != owner)
         (void)syscall(SYS_pidfd_send_signal, criu, SIGKILL, NULL, 0);
     await_end(criu);

@@ -508,6 +508,7 @@ int criu_session_dump(struct criu_session *session, const struct criu_dump *dump
                                ? CRIU__NETWORK_LOCK__LOCK_NFTABLES
                                : CRIU__NETWORK_LOCK__LOCK_SKIP;
     options.has_ghost_limit = 1;
+    /* The field has only 32 bits in CRIU's protocol. */
     options.ghost_limit = dump->ghost_limit > UINT32_MAX ? UINT32_MAX : (uint32_t)dump->ghost_limit;
     options.has_timeout = 1;
     options.timeout = dump->timeout_seconds;

@@ -153,10 +153,12 @@ static long probe_landlock(struct tracee *tracee, int64_t answers[LANDLOCK_ANSWE
  * found out. */
 static int check_landlock_domain(const int64_t answers[LANDLOCK_ANSWERS])
 {
+    /* The kernel has no Landlock, or inspect_thread() has skipped the probe. */
     if (answers[RULESET] == -ENOSYS || answers[RULESET] == -EOPNOTSUPP)
         return 0;
     if (answers[RULESET] < 0)
         return (int)answers[RULESET];
+    /* The companion has added LAYERS_MAXIMUM domains. That is too many only if it inherited one. */
     return answers[DOMAINS] == -E2BIG ? 1 : (int)answers[DOMAINS];
 }
 

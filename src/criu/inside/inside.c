@@ -156,6 +156,7 @@ static void go_inside(void)
     forked_devices_begin();
     if (getenv(INSIDE_UNDO_LOG_VARIABLE)) {
         undo_log_begin(CRIU_UNDO_LOG_FD);
+        /* This calls sigaction() of ptrace.c, which adds SA_NOCLDSTOP now that there is a guard. */
         (void)sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
     }
     enter_user_namespace();

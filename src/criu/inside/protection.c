@@ -177,6 +177,7 @@ int protection_save_mappings(int directory, int smaps)
         return smaps;
     text = fd_read_all(smaps, &length);
     (void)close(smaps);
+    /* CRIU's copy is made first, because the parser overwrites the line ends. */
     copy = text ? fd_of_text("smaps", text, length) : -1;
     r = copy < 0 ? 0 : save_protected_mappings(pid, text, length);
     if (r < 0) {
@@ -275,6 +276,7 @@ static int restore_protection(struct tracee *tracee, uint32_t process)
             r = tracee_call(tracee, CALL_MSEAL, start, length, 0, 0);
     }
     for (int key = 1; r == 0 && key < KEY_COUNT; key++) {
+        /* These keys were only needed to reach higher ones, or for mappings with a freed key. */
         if (allocated & ~owned & 1U << key)
             r = tracee_call(tracee, SYS_pkey_free, key, 0, 0, 0);
     }

@@ -177,6 +177,7 @@ EXPORTED long syscall(long number, ...)
         result = read_limit(arguments[0], arguments[1], (struct rlimit *)arguments[3]);
     if (number == SYS_fsopen || number == SYS_fsconfig || number == SYS_fsmount)
         result = replace_detached_proc(number, arguments, result);
+    /* Only -4095 to -1 are errors. Other negative numbers are valid results. */
     if (result >= 0 || result < -4095)
         return result;
     errno = (int)-result;

@@ -183,7 +183,7 @@ int tracee_run_to_syscall_stop(struct tracee *tracee)
             continue;
         if (WSTOPSIG(status) == (SIGTRAP | SYSCALL_STOP))
             return 0;
-        /* All others are blocked, so the thread has caused a fault. */
+        /* SIGSTOP can't be blocked. Any other signal is a fault that the thread has caused. */
         if (WSTOPSIG(status) != SIGSTOP)
             return -EFAULT;
         tracee->was_stopped = true;
@@ -311,6 +311,7 @@ int tracee_load_state(struct tracee *tracee, unsigned long area, unsigned long c
         return (int)r;
     registers.rip = code;
     registers.rdi = area;
+    /* XRSTOR takes the mask of the components to load from EDX:EAX. */
     registers.rax = mask & 0xffffffff;
     registers.rdx = mask >> 32;
     r = run_to_system_call(tracee, &registers, SYS_getpid, NULL);
@@ -343,7 +344,7 @@ int tracee_return(struct tracee *tracee)
     if (r == 0 && tracee->sequence_field)
         r = tracee_write(tracee, tracee->sequence_field, &tracee->sequence,
                          sizeof tracee->sequence);
-    /* run_to_syscall_stop() has suppressed this signal, so that the thread could run. */
+    /* tracee_run_to_syscall_stop() has suppressed this signal, so that the thread could run. */
     if (r == 0 && tracee->was_stopped)
         (void)syscall(SYS_tkill, tracee->thread, SIGSTOP);
     (void)sigprocmask(SIG_SETMASK, &tracee->own_blocked, NULL);

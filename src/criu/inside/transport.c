@@ -70,6 +70,7 @@ static int drop_without_secret(int fd)
         /* Distance to the last instruction, which drops the datagram. */
         uint8_t left = (uint8_t)(2 * (SECRET_LENGTH - i) - 1);
 
+        /* BPF loads words in network byte order, so the secret is compared in that order. */
         code[n++] = (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, i * sizeof *secret);
         code[n++] =
             (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ntohl(secret[i]), 0, left);

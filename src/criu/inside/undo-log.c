@@ -134,6 +134,8 @@ static void remove_mapping(struct undo_log *log, uint64_t address)
     for (uint32_t i = 0; i < count; i++) {
         if (log->mappings[i].address != address)
             continue;
+        /* Both addresses are in the mapping of CRIU's code. The guard must not use them any
+         * more. */
         if (log->entry >= address && log->entry < address + log->mappings[i].length)
             log->entry = log->actions = 0;
         log->mappings[i] = log->mappings[count - 1];
