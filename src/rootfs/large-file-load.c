@@ -53,6 +53,7 @@ int large_file_check(const struct bulk *bulk, uint64_t number, uint64_t size, st
         r = extent.start == end ? 0 : -EBADMSG;
         end += extent.length;
     }
+    /* Bulk data consists of whole pages, so it may be a little longer than the file. */
     if (r == 0 && end >= size && end - size < EXTENT_ALIGNMENT)
         return 0;
     if (r == 0 || r == -EBADMSG)

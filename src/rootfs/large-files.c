@@ -64,6 +64,7 @@ int large_files_add(struct large_files *files, int fd, const char *path, const s
         (void)close(fd);
         return r;
     }
+    /* Numbers begin at 1: for the reader, 0 means that the contents are in the archive. */
     *ret_number = ++files->count;
     files->waiting[files->waiting_count++] =
         (struct large_file){.fd = fd,

@@ -16,6 +16,7 @@ static bool path_part_is_valid(const char *part, size_t length)
 {
     if (length == 0 || length > NAME_MAX)
         return false;
+    /* "." would give one file several paths, and ".." could leave the tree. */
     return part[0] != '.' || (length > 1 && (length > 2 || part[1] != '.'));
 }
 

@@ -407,6 +407,7 @@ static int count_file_contents(struct rootfs_reader *reader, struct rootfs_conte
 
     if (entry->kind != ENTRY_FILE)
         return 0;
+    /* Reading the data also checks it, before anything is written to the target. */
     while ((r = rootfs_reader_data(reader, entry, &data, &length, &offset, error)) > 0)
         contents->summary.bytes += length;
     return r;

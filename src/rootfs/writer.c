@@ -176,7 +176,8 @@ static int add_hard_link(struct rootfs_writer *writer, const char *path, struct 
     return write_header(writer, path, error);
 }
 
-/* Notes where a file has data; that is its end if it is nothing but a hole. */
+/* Adds the ranges in which a file has data. A file without data gets an empty range at its end,
+ * because an entry without ranges is written in full. */
 static void add_data_ranges(struct rootfs_writer *writer, int fd, uint64_t size)
 {
     uint64_t data, hole;
