@@ -125,6 +125,7 @@ static bool is_zombie(const struct nsrestore *self)
 
     if (file_read(self->target.proc, path, 4096, &text, NULL) < 0)
         return true;
+    /* The state follows the name of the program, which may itself contain parentheses. */
     after = strrchr(text, ')');
     return after && after[1] == ' ' && after[2] == 'Z';
 }

@@ -106,6 +106,7 @@ static int apply_cover(const struct cover *cover)
 
 static const struct mount *find_proc(const struct mount_table *table)
 {
+    /* Of several mounts at /proc, the last one in the table covers the others. */
     const struct mount *found = NULL;
 
     for (size_t i = 0; i < table->count; i++) {
