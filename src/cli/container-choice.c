@@ -24,7 +24,7 @@ bool container_is_chosen(const struct invocation *invocation)
            is_option_given(invocation, "container-pid") || is_option_given(invocation, "here");
 }
 
-/* The OCI runtime knows none of these. */
+/* Adds the image and what happens at the container's end. The OCI runtime knows neither. */
 static void add_engine_facts(struct container *container, struct engine_container *known)
 {
     if (!container->image)

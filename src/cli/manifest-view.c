@@ -184,6 +184,7 @@ static void show_subtree(struct forest *forest, size_t root,
         json_int_t pid = pid_at(forest, index, "pid");
 
         show(json_array_get(forest->processes, index), depth, context);
+        /* Backwards, so that the children leave the stack in the order of the manifest. */
         for (size_t i = pid ? forest->count : 0; i > 0; i--) {
             if (pid_at(forest, i - 1, "ppid") == pid)
                 push_process(forest, i - 1, depth + 1);
@@ -197,6 +198,7 @@ size_t view_process_tree(const json_t *processes,
 {
     struct forest forest = {.processes = processes, .count = json_array_size(processes)};
 
+    /* The manifest is untrusted, and the time grows with the square of this number. */
     if (forest.count > VIEW_PROCESSES_MAXIMUM)
         forest.count = VIEW_PROCESSES_MAXIMUM;
     forest.seen = allocate(forest.count * sizeof *forest.seen);

@@ -46,6 +46,8 @@ int bytes_parse(const char *text, uint64_t *ret_bytes)
     r = decimal_parse(text, &value, &rest);
     if (r < 0)
         return r;
+    /* Without bit 0x20 an ASCII letter is upper case. A blank becomes 0, which strchr() finds
+     * too. */
     letter = *rest ? strchr(letters, *rest & ~0x20) : NULL;
     if (letter && *letter) {
         for (const char *l = letters; l <= letter; l++)
@@ -99,6 +101,7 @@ int duration_parse(const char *text, double *ret_seconds)
         if (r < 0)
             return r;
         length = strcspn(rest, "0123456789.");
+        /* Only a single number may lack its unit: "90" means seconds, but "1h30" is unclear. */
         unit = first && length == 0 ? 1 : seconds_of_unit(rest, length);
         if (unit == 0)
             return -EINVAL;

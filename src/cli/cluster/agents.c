@@ -209,6 +209,7 @@ int agent_run(const struct agent *agent, const char *context, const char *const 
         length++;
     if (length > ARGUMENTS_MAXIMUM)
         return error_set(error, "out-of-memory", E2BIG, "The command line is too long");
+    /* Room for `head` (9), "--", the program, --store with its value, and the final NULL. */
     all = allocate((length + 14) * sizeof *all);
     for (size_t i = 0; i < sizeof head / sizeof head[0] && head[i]; i++)
         all[count++] = head[i];

@@ -120,6 +120,7 @@ int command_gc_stored(const struct invocation *invocation, struct error *error)
         r = references_read(cluster.client, cluster_namespace(&cluster), &ids, error);
     json_object_foreach(ids, id, value)
     {
+        /* An invalid id names no snapshot, and the agent could refuse the whole command for it. */
         if (r == 0 && snapshot_id_check(id, NULL) == 0)
             r = add_argument(arguments, text_format("--except=%s", id), error);
     }

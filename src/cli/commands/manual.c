@@ -55,6 +55,7 @@ static void print_text(const char *text)
             text++;
             continue;
         }
+        /* Escapes may double the length of a word. */
         if (line.length && line.length + 1 + 2 * length > LINE_MAXIMUM)
             end_line(&line);
         if (line.length)
