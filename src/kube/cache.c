@@ -251,7 +251,8 @@ const struct kube_cached *kube_cache_find(const struct kube_cache *cache, const 
     return item ? &item->object : NULL;
 }
 
-/* That of the object for the value; an object may have a value twice, and counts once. */
+/* The first entry of an object with this value. An object may have a value twice, and
+ * kube_cache_next() must return it only once. */
 static const struct index_entry *find_index_entry(const struct cached_item *item,
                                                   const struct index_key *key)
 {

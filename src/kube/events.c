@@ -112,6 +112,7 @@ static bool budget_take(struct kube_recorder *recorder, uint64_t object)
     }
     if (budget->object != object || budget->full_usec < now)
         *budget = (struct budget){.object = object, .full_usec = now};
+    /* Tokens are not counted: each one that is taken delays the time when the budget is full. */
     if (budget->full_usec - now > (uint64_t)(BURST - 1) * TOKEN_USEC)
         return false;
     budget->full_usec += TOKEN_USEC;

@@ -85,8 +85,8 @@ static void reflector_enter(struct kube_reflector *reflector)
     reflector->busy++;
 }
 
-/* Must follow each such call. Returns whether the reflector still exists; frees it if the function
- * has asked for that. */
+/* Must follow each reflector_enter(). Returns whether the reflector still exists; frees it if a
+ * callback has asked for that. */
 static bool reflector_leave(struct kube_reflector *reflector)
 {
     bool dead = reflector->dead;

@@ -22,6 +22,7 @@ object_version object_version_of(const char *text)
         return 0;
     if (text_to_uint64(text, &number) == 0 && number < OPAQUE)
         return number;
+    /* The API does not promise numbers. Other versions can only be compared for equality. */
     return hash_text(text) | OPAQUE;
 }
 

@@ -13,7 +13,7 @@
 
 enum { REAL_DIGITS = 17 };
 
-/* As a word is written by people: "yes", "Yes", "YES". */
+/* Whether `text` is the lower-case `word` in a spelling of YAML 1.1: "yes", "Yes" or "YES". */
 static bool is_spelling(const char *text, const char *word)
 {
     bool upper = text[0] != word[0], all_upper = upper;
@@ -150,5 +150,6 @@ char *yaml_real(double value)
         if (strtod(text, NULL) == value)
             break;
     }
+    /* Without a point or an exponent, the number would be read back as an integer. */
     return text_format("%s%s", text, strpbrk(text, ".e") ? "" : ".0");
 }
