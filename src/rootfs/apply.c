@@ -18,6 +18,7 @@
 struct directory_time {
     char *path;
     struct timespec mtime;
+    mode_t mode; /* also to be set at the end; 0: it is right already */
 };
 
 struct apply {
@@ -28,13 +29,21 @@ struct apply {
     size_t time_count;
 };
 
-static int note_directory_time(struct apply *apply, const struct rootfs_entry *entry)
+/* Without capabilities, even the owner can't fill a read-only directory, such as those in the
+ * module cache of Go. So that stays writable until finish_directory(). */
+static int begin_directory(struct apply *apply, const struct rootfs_entry *entry)
 {
+    const struct credentials *creator = apply->target.creator;
+    bool closed = creator_is_unprivileged(creator) && entry->user == creator->users[1] &&
+                  (entry->mode & S_IRWXU) != S_IRWXU;
+
     if (ARRAY_GROW(apply->times, apply->time_count) < 0)
         return -ENOMEM;
-    apply->times[apply->time_count++] =
-        (struct directory_time){.path = text_copy(entry->path), .mtime = entry->mtime};
-    return 0;
+    apply->times[apply->time_count++] = (struct directory_time){
+        .path = text_copy(entry->path), .mtime = entry->mtime, .mode = closed ? entry->mode : 0};
+    return closed ? rootfs_target_set_directory_mode(&apply->target, entry->path,
+                                                     entry->mode | S_IRWXU)
+                  : 0;
 }
 
 /* Errors by which the kernel stops an unprivileged user; -ENOTEMPTY comes from a directory with
@@ -75,12 +84,11 @@ static int apply_directory(struct apply *apply, const struct rootfs_entry *entry
 
     if (r < 0)
         return r;
+    r = begin_directory(apply, entry);
     /* An opaque directory hid the image's files in the source, and the archive of a tree is
      * complete. In both cases, other files did not exist for the saved processes. */
-    if (entry->opaque || apply->contents.is_tree)
+    if (r == 0 && (entry->opaque || apply->contents.is_tree))
         r = remove_extra_objects(apply, entry->path);
-    if (r == 0)
-        r = note_directory_time(apply, entry);
     return r < 0 ? rootfs_apply_error(error, r, entry->path) : 0;
 }
 
@@ -143,12 +151,16 @@ static int apply_as_unprivileged(struct apply *apply, const struct rootfs_entry 
     return r < 0 ? check_lost_file(apply, entry, error) : 0;
 }
 
-static int apply_directory_time(struct apply *apply, const struct directory_time *time,
-                                struct error *error)
+static int finish_directory(struct apply *apply, const struct directory_time *time,
+                            struct error *error)
 {
     struct error problem = ERROR_INIT;
     int r = rootfs_target_set_directory_time(&apply->target, time->path, &time->mtime, &problem);
 
+    if (r == 0 && time->mode) {
+        r = rootfs_target_set_directory_mode(&apply->target, time->path, time->mode);
+        r = r < 0 ? rootfs_apply_error(&problem, r, time->path) : 0;
+    }
     if (is_permission_refusal(r) && creator_is_unprivileged(apply->target.creator))
         r = 0;
     if (r < 0)
@@ -172,7 +184,7 @@ static int apply_entries(struct apply *apply, struct error *error)
      * when the staging directory is gone, too. */
     rootfs_target_close_staging(&apply->target);
     for (size_t i = apply->time_count; r == 0 && i-- > 0;)
-        r = apply_directory_time(apply, &apply->times[i], error);
+        r = finish_directory(apply, &apply->times[i], error);
     return r;
 }
 

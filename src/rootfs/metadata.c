@@ -14,6 +14,7 @@
 
 #include "basic/text.h"
 #include "rootfs/ids.h"
+#include "rootfs/path.h"
 #include "rootfs/target.h"
 
 /* Writes the path of an open object. It also works for a descriptor with O_PATH, and for a symbolic
@@ -83,19 +84,20 @@ static int set_attribute(struct rootfs_target *target, const char *object,
                  : 0;
 }
 
+/* Sets either the attributes that begin with "user.", or all others. */
 static int set_attributes(struct rootfs_target *target, const char *object,
-                          const struct rootfs_entry *entry, struct error *error)
+                          const struct rootfs_entry *entry, bool of_user, struct error *error)
 {
     const char *name;
     const void *value;
     size_t length;
-    int r = remove_attributes(target, object, entry);
+    int r = 0;
 
-    if (r < 0)
-        return rootfs_apply_error(error, r, entry->path);
     archive_entry_xattr_reset(entry->archive);
-    while (r == 0 && rootfs_entry_attribute(entry, &name, &value, &length))
-        r = set_attribute(target, object, entry, name, value, length, error);
+    while (r == 0 && rootfs_entry_attribute(entry, &name, &value, &length)) {
+        if (text_starts_with(name, "user.") == of_user)
+            r = set_attribute(target, object, entry, name, value, length, error);
+    }
     return r;
 }
 
@@ -126,16 +128,35 @@ int object_set_metadata(struct rootfs_target *target, int fd, const struct rootf
         return error_set(error, "rootfs-owner", EOVERFLOW, "/%s belongs to %" PRIu32 ":%" PRIu32,
                          entry->path, entry->user, entry->group);
     r = fstat(fd, &st) < 0 ? -errno : set_owner(target, object, &st, user, group);
-    /* Linux has no permissions for symbolic links. */
-    if (r == 0 && !S_ISLNK(entry->mode) && chmod(object, entry->mode & 07777) < 0)
-        r = -errno;
+    /* Attributes of users need write permission, so they come before the final mode. */
+    if (r == 0 && !(st.st_mode & S_IWUSR) && creator_is_unprivileged(target->creator))
+        (void)chmod(object, st.st_mode | S_IWUSR);
+    if (r == 0)
+        r = remove_attributes(target, object, entry);
     if (r < 0)
         return rootfs_apply_error(error, r, entry->path);
-    r = set_attributes(target, object, entry, error);
+    r = set_attributes(target, object, entry, true, error);
+    if (r < 0)
+        return r;
+    /* Linux has no permissions for symbolic links. */
+    if (!S_ISLNK(entry->mode) && chmod(object, entry->mode & 07777) < 0)
+        return rootfs_apply_error(error, errno, entry->path);
+    r = set_attributes(target, object, entry, false, error);
     if (r < 0)
         return r;
     /* The time of a directory changes with each new entry, so apply.c sets it at the end. */
     if (!S_ISDIR(entry->mode) && utimensat(AT_FDCWD, object, times, 0) < 0)
         return rootfs_apply_error(error, errno, entry->path);
     return 0;
+}
+
+int rootfs_target_set_directory_mode(struct rootfs_target *target, const char *path, mode_t mode)
+{
+    CLEANUP(close_fd) int fd = path_find_directory(target->root, path);
+    char object[OBJECT_LENGTH];
+
+    if (fd < 0)
+        return fd;
+    object_path(object, fd);
+    return chmod(object, mode & 07777) < 0 ? -errno : 0;
 }

@@ -96,18 +96,23 @@ static bool may_link(const struct rootfs_target *target, const struct rootfs_ent
            is_user(creator, file_owner_inside(target, &st).user);
 }
 
-/* Whether the existing object `old` stays, and at most the contents of a file change. */
+/* Whether the existing object `old` stays, and at most its contents change, or the metadata of the
+ * creator's own. */
 static bool may_keep(const struct rootfs_target *target, const struct rootfs_entry *entry,
                      const struct credentials *creator, const struct statx *old)
 {
+    bool own = is_user(creator, entry->user) &&
+               is_user(creator, file_owner_inside(target, old).user) &&
+               (old->stx_mode & S_IFMT) == (entry->mode & S_IFMT);
+
     switch (entry->kind) {
     case ENTRY_MOUNT_POINT:
         return S_ISDIR(old->stx_mode) == S_ISDIR(entry->mode);
     case ENTRY_DIRECTORY:
-        return has_same_owner_and_mode(target, entry, old) && !entry->opaque;
+        return (own || has_same_owner_and_mode(target, entry, old)) && !entry->opaque;
     case ENTRY_FILE:
-        return has_same_owner_and_mode(target, entry, old) &&
-               has_mode(target, creator, old, S_IWOTH);
+        return own || (has_same_owner_and_mode(target, entry, old) &&
+                       has_mode(target, creator, old, S_IWOTH));
     default:
         return false;
     }

@@ -363,6 +363,10 @@ static int overwrite_file(struct rootfs_target *target, const struct location *l
     struct stat st;
     int r;
 
+    /* Its owner may make a read-only file writable. */
+    if (fd < 0 && errno == EACCES && location->st.stx_uid == (uid_t)setfsuid((uid_t)-1) &&
+        fchmodat(location->directory, location->name, 0600, AT_SYMLINK_NOFOLLOW) == 0)
+        fd = openat(location->directory, location->name, flags);
     if (fd < 0 || fstat(fd, &st) < 0)
         return rootfs_apply_error(error, errno, entry->path);
     if (!S_ISREG(st.st_mode)) /* a process has replaced it */

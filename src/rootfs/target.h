@@ -86,6 +86,9 @@ bool rootfs_entry_replaces_file(struct rootfs_target *target, const struct rootf
 int object_set_metadata(struct rootfs_target *target, int fd, const struct rootfs_entry *entry,
                         struct error *error);
 
+/* Changes the mode of a directory (metadata.c). Returns 0 or a negative errno. */
+int rootfs_target_set_directory_mode(struct rootfs_target *target, const char *path, mode_t mode);
+
 /* Returns whether making the entry would change more than times. */
 bool rootfs_entry_would_change(struct rootfs_target *target, const struct rootfs_entry *entry);
 

@@ -261,6 +261,29 @@ static void test_lost_file(void **state)
     assert_int_equal(faccessat(scene->to_fd, "sudo/token", F_OK, 0), 0);
 }
 
+/* The owner can make all of these, although their final modes don't allow it. */
+static void test_read_only_objects(void **state)
+{
+    const struct scene *scene = *state;
+    CLEANUP(free_ptr) char *from = NULL, *to = NULL;
+    CLEANUP(free_ptr) char *file = text_format("%s/home/cache/file", scene->from);
+
+    put_directory_of(scene->from_fd, "home", 0500, USER);
+    put_directory_of(scene->from_fd, "home/cache", 0555, USER);
+    put_file_of(scene->from_fd, "home/cache/file", "module", 0444, USER);
+    MUST(setxattr(file, "user.origin", "x", 1, 0) == 0 || errno == ENOTSUP); /* before Linux 6.6 */
+    put_file_of(scene->from_fd, "state", "new", 0400, USER);
+    put_time(scene->from_fd, ".", 1, 0);
+    save(scene);
+    put_directory_of(scene->to_fd, "home", 0555, USER);
+    put_file_of(scene->to_fd, "state", "old one", 0444, USER);
+    put_time(scene->to_fd, ".", 1, 0);
+    assert_int_equal(apply(scene, &user, NULL), 0);
+    from = fixture_describe(scene->from);
+    to = fixture_describe(scene->to);
+    assert_string_equal(from, to);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -269,6 +292,7 @@ int main(void)
         TEST(test_tree_of_user),          TEST(test_tree_of_root),
         TEST(test_missing_files_of_user), TEST(test_missing_files_of_root),
         TEST(test_rights_of_user),        TEST(test_lost_file),
+        TEST(test_read_only_objects),
     };
 
     if (!fixture_isolate())
