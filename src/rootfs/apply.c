@@ -2,6 +2,7 @@
 #include "rootfs/rootfs.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -148,6 +149,10 @@ static int apply_as_unprivileged(struct apply *apply, const struct rootfs_entry 
         return r;
     }
     error_done(&problem);
+    if (r < 0 && entry->kind != ENTRY_MOUNT_POINT && entry->kind != ENTRY_DIRECTORY &&
+        apply->contents.summary.skipped++ == 0)
+        (void)snprintf(apply->contents.summary.first_skipped,
+                       sizeof apply->contents.summary.first_skipped, "/%s", entry->path);
     return r < 0 ? check_lost_file(apply, entry, error) : 0;
 }
 

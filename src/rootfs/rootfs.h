@@ -44,7 +44,9 @@ struct rootfs_ids {
 struct rootfs_summary {
     uint64_t files, directories, symlinks, specials, hard_links;
     uint64_t whiteouts, opaque, mount_points;
-    uint64_t bytes; /* of file contents, without holes */
+    uint64_t bytes;          /* of file contents, without holes */
+    uint64_t skipped;        /* changes of files that an unprivileged creator could not apply */
+    char first_skipped[256]; /* the beginning of its path */
 };
 
 struct large_files;

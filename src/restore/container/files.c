@@ -54,7 +54,18 @@ int target_apply_rootfs(const struct container_restore *restore, struct error *e
     if (r < 0 || !json_is_object(rootfs))
         return r;
     archive = r = open_archive(restore, json_member_text(rootfs, "archive"), error);
-    return r < 0 ? r : rootfs_apply(archive, restore->target.root, &options, &summary, error);
+    if (r < 0)
+        return r;
+    r = rootfs_apply(archive, restore->target.root, &options, &summary, error);
+    if (r == 0 && summary.skipped > 0) {
+        CLEANUP(free_ptr)
+        char *note = text_format("changed files that the target's user may not write were left "
+                                 "out: %llu, such as %s [rootfs-skipped]",
+                                 (unsigned long long)summary.skipped, summary.first_skipped);
+
+        reporter_note(restore->common.options->reporter, note);
+    }
+    return r;
 }
 
 int target_restore_missing_files(struct container_restore *restore, struct error *error)
