@@ -113,16 +113,24 @@ static int read_saved_workloads(const char *state, json_t **ret_saved, struct er
         return r;
     saved = json_object();
     for (char **name = names; *name; name++) {
+        CLEANUP(error_done) struct error problem = ERROR_INIT;
         struct workload workload = WORKLOAD_INIT;
+        int loaded = workload_load(state, *name, &workload, &problem);
 
-        if (workload_load(state, *name, &workload, NULL) == 0 && workload.saved)
+        if (loaded == 0 && workload.saved)
             (void)json_object_set_new(saved, workload.saved, json_string(workload.name));
+        if (r == 0 && loaded < 0 && loaded != -ENOENT && loaded != -ENOTDIR) {
+            r = loaded;
+            error_move(error, &problem);
+        }
         workload_done(&workload);
         free(*name);
     }
     free(names);
-    *ret_saved = saved;
-    return 0;
+    if (r == 0)
+        *ret_saved = json_incref(saved);
+    json_decref(saved);
+    return r;
 }
 
 int command_gc(const struct invocation *invocation, struct error *error)
