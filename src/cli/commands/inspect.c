@@ -15,16 +15,16 @@
 #include "image/snapshot.h"
 #include "store/store.h"
 
-/* Replaces a file at once, so that no reader sees half a page. Devices and pipes can only be
- * written to. */
+/* Replaces a file at once, so that no reader sees half a page. Devices, pipes and links such
+ * as /dev/stdout are written to instead. */
 static int write_output(const char *path, const char *data, size_t length)
 {
     CLEANUP(close_fd) int fd = -1;
     struct stat st;
 
-    if (stat(path, &st) < 0 || S_ISREG(st.st_mode))
+    if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
         return file_write_atomic(AT_FDCWD, path, data, length);
-    fd = open(path, O_WRONLY | O_CLOEXEC | O_NOCTTY);
+    fd = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC | O_NOCTTY);
     return fd < 0 ? -errno : file_write_all(fd, data, length);
 }
 
