@@ -47,7 +47,7 @@ static void print_deleted(const struct invocation *invocation, const char *id, c
 int command_delete(const struct invocation *invocation, struct error *error)
 {
     CLEANUP(free_ptr) char *id = NULL;
-    CLEANUP(free_ptr) char *version = NULL;
+    CLEANUP(free_ptr) char *version = NULL, *listed = NULL;
     CLEANUP(free_store) struct store *store = NULL;
     CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
     const char *reference = operand_at(invocation, 0);
@@ -67,6 +67,9 @@ int command_delete(const struct invocation *invocation, struct error *error)
     r = version ? 0 : check_reference(invocation, id, &list, error);
     if (r < 0)
         return r;
+    /* A version that is published meanwhile was not meant. */
+    if (!version && !option_flag(invocation, "all-versions"))
+        reference = listed = text_format("%s@%s", id, list.entries[0].version);
     /* The list from before the deletion shows which versions were deleted. */
     r = store_delete(store, reference, error);
     if (r < 0)
