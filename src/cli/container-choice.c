@@ -11,6 +11,8 @@
 #include "container/runtime.h"
 #include "image/layout.h"
 
+enum { ID_PREFIX_MINIMUM = 6 };
+
 /* Not every command has all of these options. */
 static bool is_option_given(const struct invocation *invocation, const char *name)
 {
@@ -89,6 +91,14 @@ static int find_container(const struct invocation *invocation, const char *name,
         error_move(error, &problem);
         return r;
     }
+    /* An engine that fails looks like one that does not know the name. */
+    if (!by_engine && !endpoint && strlen(name) < ID_PREFIX_MINIMUM &&
+        !text_equal(found.id, name) && !text_equal(found.name, name) &&
+        text_starts_with(found.id, name))
+        return error_set(
+            error, "container-missing", 0,
+            "There is no container \"%s\"; for the id %.12s, give at least %d characters", name,
+            found.id, ID_PREFIX_MINIMUM);
     *ret = found;
     found = CONTAINER_INIT;
     return 0;
