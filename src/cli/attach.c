@@ -38,15 +38,19 @@ struct end_requests {
     uint64_t last_int[2]; /* the last two SIGINT, the later one first */
 };
 
+/* Returns whether the log may have more. */
+static bool print_output_piece(int log)
+{
+    char piece[65536];
+    ssize_t n = read(log, piece, sizeof piece);
+
+    return n > 0 && file_write_all(STDOUT_FILENO, piece, (size_t)n) == 0;
+}
+
 /* Prints what the workload has written since the last call. */
 static void print_new_output(int log)
 {
-    char piece[65536];
-    ssize_t n;
-
-    while ((n = read(log, piece, sizeof piece)) > 0) {
-        if (file_write_all(STDOUT_FILENO, piece, (size_t)n) < 0)
-            return;
+    while (print_output_piece(log)) {
     }
 }
 
@@ -212,24 +216,34 @@ static void serve_terminal(const char *state, const struct workload *workload,
         make_terminal_raw();
         pass_terminal_size(supervisor);
     }
-    print_new_output(log); /* written before the watch began */
-    for (;;) {
+    /* One piece at a time, or a program that writes faster than the terminal would get no signals.
+     */
+    for (bool more = true;;) {
         struct pollfd waits[] = {{.fd = supervisor->process, .events = POLLIN},
                                  {.fd = changes, .events = POLLIN},
                                  {.fd = signals, .events = POLLIN},
                                  {.fd = input ? STDIN_FILENO : -1, .events = POLLIN}};
 
-        (void)poll(waits, 4, timeout);
+        (void)poll(waits, 4, more ? 0 : timeout);
         /* The events only wake this loop. They are discarded before the log is read, so that a
          * write in between wakes it again. */
         (void)!read(changes, events, sizeof events);
-        print_new_output(log);
+        more = print_output_piece(log);
         if (waits[2].revents)
             handle_signal(signals, state, workload, supervisor, &requests);
         if (waits[3].revents)
             input = pass_input(supervisor);
         if (waits[0].revents)
-            return;
+            break;
+    }
+    /* The rest of the output may be long. Another request to end skips it. */
+    while (print_output_piece(log)) {
+        struct signalfd_siginfo information;
+
+        if (fd_wait(signals, POLLIN, 0) >= 0 &&
+            read(signals, &information, sizeof information) == sizeof information &&
+            (information.ssi_signo == SIGINT || information.ssi_signo == SIGTERM))
+            break;
     }
 }
 
@@ -265,8 +279,6 @@ int attach(const char *state, const struct workload *workload, struct supervisor
     (void)lseek(fd, from, SEEK_SET);
     end_without_reader();
     serve_terminal(state, workload, supervisor, fd);
-    /* Output that arrived between the last event and the end. */
-    print_new_output(fd);
     restore_terminal(); /* for the lines that this program prints */
     if (text_equal(workload->stdio, "inherit"))
         move_output_to_end();
