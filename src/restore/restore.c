@@ -103,10 +103,9 @@ static int check_snapshot(struct workload_restore *restore, struct error *error)
     if (common->plan.container)
         return error_set(error, "needs-container", 0, "Snapshot %s was taken of a container",
                          snapshot_id(common->snapshot));
-    if (common->plan.tcp == TCP_CLOSE && request->tcp_given && request->tcp == TCP_KEEP)
-        return error_set(error, "tcp-not-saved", EOPNOTSUPP,
-                         "Can't keep the TCP connections of snapshot %s",
-                         snapshot_id(common->snapshot));
+    r = restore_choose_tcp(common, error);
+    if (r < 0)
+        return r;
     if (request->own_network && json_array_size(common->group_record.connections) > 0)
         return error_set(error, "group-mismatch", 0,
                          "A member with a network of its own can't reach the others");
@@ -277,9 +276,8 @@ static int restore_processes(struct workload_restore *restore, struct criu_sessi
                              pid_t *ret_root, struct error *error)
 {
     const struct restore_request *request = restore->request;
-    enum tcp_policy tcp = request->tcp_given ? request->tcp : restore->common.plan.tcp;
     pid_t namespace_pid = restore->mode == WORKLOAD_OWN_PIDS ? restore->supervisor.pid : 0;
-    int r = restore_request_processes(&restore->common, session, tcp, error);
+    int r = restore_request_processes(&restore->common, session, error);
 
     if (r < 0)
         return r;

@@ -30,6 +30,8 @@ struct restore_options {
     bool without_gpus; /* don't restore the state on GPUs: the processes can't run then */
     /* don't verify the contents of bulk files; everything else is always checked */
     bool skip_verify;
+    bool tcp_given;
+    enum tcp_policy tcp; /* used if `tcp_given`; otherwise that of the snapshot */
     unsigned timeout_seconds;
     const char *logs;     /* directory for CRIU's logs (in `.logs`); NULL: `state` */
     const char *criu_log; /* file to which CRIU's log is copied at the end, or NULL */
@@ -50,9 +52,7 @@ struct restore_request {
     bool own_network;
     bool any_files;     /* restore even if files that the processes had open have changed since */
     bool append_output; /* the same for output files, at whose end the processes continue */
-    bool tcp_given;
-    enum tcp_policy tcp; /* used if `tcp_given`; otherwise that of the snapshot */
-    bool rehearsal;      /* stop before the processes would run; supervisor_done() ends them */
+    bool rehearsal;     /* stop before the processes would run; supervisor_done() ends them */
 };
 
 struct restore_result {

@@ -173,14 +173,27 @@ int restore_lock_images(struct restore *restore, struct error *error)
     return 0;
 }
 
+int restore_choose_tcp(struct restore *restore, struct error *error)
+{
+    const struct restore_options *options = restore->options;
+
+    if (options->tcp_given && options->tcp == TCP_KEEP && restore->plan.tcp == TCP_CLOSE)
+        return error_set(error, "tcp-not-saved", EOPNOTSUPP,
+                         "Can't keep the TCP connections of snapshot %s",
+                         snapshot_id(restore->snapshot));
+    if (options->tcp_given)
+        restore->plan.tcp = options->tcp;
+    return 0;
+}
+
 int restore_request_processes(const struct restore *restore, struct criu_session *session,
-                              enum tcp_policy tcp, struct error *error)
+                              struct error *error)
 {
     size_t count = restore->plan.replacement_count;
     CLEANUP(free_ptr) const char **keys = allocate((count + 1) * sizeof *keys);
     const struct criu_restore request = {
         .shell_job = restore->plan.shell_job,
-        .tcp = tcp,
+        .tcp = restore->plan.tcp,
         .inherited = keys,
         .inherited_count = count,
         .log_level = restore->options->log_level,

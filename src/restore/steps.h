@@ -151,7 +151,11 @@ int restore_lock_images(struct restore *restore, struct error *error);
 
 /* Sends the request for the restore to CRIU. */
 int restore_request_processes(const struct restore *restore, struct criu_session *session,
-                              enum tcp_policy tcp, struct error *error);
+                              struct error *error);
+
+/* Replaces the plan's policy for TCP connections with that of the options, if they have one. Error:
+ * "tcp-not-saved". */
+int restore_choose_tcp(struct restore *restore, struct error *error);
 
 /* Copies the memory that was saved beside CRIU's images into the processes, which all exist and are
  * stopped (memory.c). `namespace_pid` is as below. Errors: those of memory_load(). */

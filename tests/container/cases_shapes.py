@@ -416,6 +416,15 @@ def test_podman_without_root(case):
     equal(following, last + 1)
 
 
+def test_connections_closed(case):
+    source, _ = start(case, usual(case), "distroless", workload("tcp-loopback"))
+    case.checkpoint_and_end(source)
+    for choice, connected in (("keep", True), ("close", False)):
+        target = case.target(usual(case), "distroless", workload("heap-stack"))
+        table = machine.read(f"/proc/{case.restore(target, 'one', '--tcp', choice).pid}/net/tcp")
+        equal(" 01 " in table, connected, f"an established connection after --tcp {choice}")
+
+
 def test_personalities(case):
     """The first process of a container counts like any other."""
     script = "setarch -R sh -c 'echo ready; exec sleep 1000'; true"
@@ -486,6 +495,7 @@ def cases(kinds):
     yield "a file of a volume by a name that is gone", test_linked_in_volume
     for names in (("containerd 1.7", "runc"), ("containerd 2.1", "crun"), ("podman", "crun")):
         yield f"user namespace, {' '.join(names)}", test_user_namespace, *names
+    yield "restore --tcp close", test_connections_closed
     yield "different personalities", test_personalities
     yield "what is watched in the image", test_watch
     yield "a user that is not root", test_user

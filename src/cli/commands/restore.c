@@ -93,6 +93,8 @@ static void announce_container(const struct invocation *invocation,
 
 static struct restore_options options_of(const struct invocation *invocation, struct store *store)
 {
+    const char *tcp = option_text(invocation, "tcp");
+
     return (struct restore_options){
         .store = store,
         .state = invocation->root,
@@ -100,6 +102,8 @@ static struct restore_options options_of(const struct invocation *invocation, st
         .device_map = option_text(invocation, "device-map"),
         .replica = option_text(invocation, "replica"),
         .alone = option_flag(invocation, "alone"),
+        .tcp_given = tcp != NULL,
+        .tcp = text_equal(tcp, "close") ? TCP_CLOSE : TCP_KEEP,
         .skip_verify = option_flag(invocation, "no-verify"),
         /* Rounded up, because 0 would mean no limit. */
         .timeout_seconds = (unsigned)(option_seconds(invocation, "timeout") + 0.999),
@@ -142,7 +146,6 @@ static int restore_into_container(const struct invocation *invocation, struct st
 static int restore_workload(const struct invocation *invocation, struct store *store,
                             struct error *error)
 {
-    const char *tcp = option_text(invocation, "tcp");
     struct restore_request request = {
         .options = options_of(invocation, store),
         .name = option_text(invocation, "name"),
@@ -150,8 +153,6 @@ static int restore_workload(const struct invocation *invocation, struct store *s
         .own_network = text_equal(option_text(invocation, "network"), "own"),
         .any_files = option_flag(invocation, "any-files"),
         .append_output = option_flag(invocation, "append-output"),
-        .tcp_given = tcp != NULL,
-        .tcp = text_equal(tcp, "close") ? TCP_CLOSE : TCP_KEEP,
     };
     struct restore_result result = {0};
     struct supervisor supervisor = SUPERVISOR_INIT;

@@ -167,6 +167,9 @@ static int check_snapshot(struct container_restore *restore, struct error *error
     if (!common->plan.container)
         return error_set(error, "not-a-container", 0, "Snapshot %s was not taken of a container",
                          snapshot_id(common->snapshot));
+    r = restore_choose_tcp(common, error);
+    if (r < 0)
+        return r;
     r = criu_find(&common->criu, error);
     if (r < 0)
         return r;
@@ -340,7 +343,7 @@ static int restore_processes_in_target(struct container_restore *restore,
                                        struct criu_session *session, struct error *error)
 {
     pid_t pid;
-    int r = restore_request_processes(&restore->common, session, restore->common.plan.tcp, error);
+    int r = restore_request_processes(&restore->common, session, error);
 
     if (r < 0)
         return r;
