@@ -390,6 +390,27 @@ def test_logs_of_the_workload_before(store):
     equal(store.run("logs", "web").stdout, "new\n")
 
 
+def test_gc_deletes_nothing_if_a_record_is_damaged(store):
+    store.make("job")
+    add_workload(store, "worker", saved="job@1")
+    pathlib.Path(store.root, ".workloads/worker/record.json").write_text("{")
+    contains(store.run("gc", "--keep", "0").stderr, "record of worker")
+    equal(len(store.json("list")["snapshots"]), 1)
+
+
+def test_a_page_is_written_through_a_link(store):
+    link = pathlib.Path(store.root, "link")
+    link.symlink_to("page")
+    link.write_text("old" * 100000)
+    equal(store.run("inspect", store.make("job"), "--html", str(link)).returncode, 0)
+    assert link.is_symlink() and link.read_text().rstrip().endswith("</html>")
+
+
+def test_a_container_has_its_own_network_and_pids(store):
+    for option in ("--network=own", "--pids=same", "--name=a"):
+        equal(store.run("restore", "job", "--container-pid", "1", option).returncode, 2)
+
+
 def test_gc_keeps_the_only_copy_of_a_workload(store):
     for name in ("job", "job", "other"):
         store.make(name)

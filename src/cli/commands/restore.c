@@ -128,8 +128,13 @@ static int restore_into_container(const struct invocation *invocation, struct st
     };
     struct container_restore_result result = {0};
     struct container_choice choice = {0};
-    int r = choose_target(invocation, &request, &choice, error);
+    int r;
 
+    if (option_given(invocation, "name") || option_given(invocation, "pids") ||
+        option_given(invocation, "network"))
+        return error_set(error, "usage", 0,
+                         "--name, --pids and --network don't apply to a restore into a container");
+    r = choose_target(invocation, &request, &choice, error);
     if (r < 0)
         return r;
     /* From here on, a signal must undo the restore instead of ending the program. */
