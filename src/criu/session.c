@@ -123,8 +123,11 @@ int criu_session_start(const struct criu_launch *launch, const struct criu_locat
     close_fd(&sender); /* so that the receiver notices CRIU's end */
     r = criu_session_open(receiver, &options, ret_session, error);
     if (r < 0) {
-        /* A CRIU that begins later ends when nobody can receive its socket. */
+        /* A CRIU that begins later ends when nobody can receive its socket. It has touched no
+         * process yet, so one that hangs can be killed. */
         close_fd(&receiver);
+        if (r == -ETIMEDOUT)
+            (void)kill(options.process, SIGKILL);
         (void)criu_reap(options.process);
         return r;
     }
@@ -567,8 +570,11 @@ int criu_session_version(struct criu_session *session, unsigned *ret_version, st
     if (r < 0)
         return r;
     r = session_receive_explained(session, &response, error);
-    if (r < 0)
+    if (r < 0) {
+        /* Otherwise criu_session_free() would wait for a CRIU that hangs. */
+        (void)syscall(SYS_pidfd_send_signal, session->process, SIGKILL, NULL, 0);
         return r;
+    }
     session->state = SESSION_OVER;
     if (!response->version)
         return error_set(error, "criu-protocol", EBADMSG, "CRIU did not name its version");
