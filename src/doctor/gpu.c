@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -18,6 +19,8 @@
 #include "doctor/small-file.h"
 
 /* What the child process reports about the driver. */
+enum { DRIVER_TIMEOUT_MSEC = 60 * 1000 };
+
 struct driver_properties {
     bool opened;
     char description[128];
@@ -71,6 +74,11 @@ static int query_driver(struct driver_properties *ret_properties)
 
     if (r < 0)
         return r;
+    r = fd_wait(leaf.socket, POLLIN, DRIVER_TIMEOUT_MSEC);
+    if (r < 0) {
+        leaf_abandon(&leaf); /* inside the driver, even SIGKILL may not end it */
+        return r;
+    }
     if (recv(leaf.socket, ret_properties, sizeof *ret_properties, 0) != sizeof *ret_properties)
         return -EIO;
     ret_properties->description[sizeof ret_properties->description - 1] = 0;
