@@ -27,6 +27,7 @@ struct kube_lease {
     struct loop_source *timer;  /* the next step */
     struct loop_source *expiry; /* when the lease is lost without a renewal */
 
+    bool creates; /* the last write was for a new lease */
     bool is_acquired;
     uint64_t sent_usec;        /* when the pending write was sent */
     uint64_t valid_until_usec; /* while is_acquired */
@@ -141,9 +142,10 @@ static void receive_written(const struct kube_answer *answer, const struct error
         return;
     }
     free(STEAL_PTR(lease->version)); /* unknown now: read it again */
-    /* These mean that the lease has changed. The server works, so there is no reason to wait. */
+    /* These mean that the lease has changed. The server works, so there is no reason to wait.
+     * But if a new lease is not found, its namespace is missing. */
     if (error_is(error, "kube-conflict") || error_is(error, "kube-exists") ||
-        error_is(error, "kube-not-found"))
+        (error_is(error, "kube-not-found") && !lease->creates))
         loop_timer_set(lease->timer, 0);
     else
         lease_request_failed(lease, answer, error);
@@ -167,6 +169,7 @@ static json_t *make_spec(struct kube_lease *lease)
 static void lease_send_write(struct kube_lease *lease, const struct kube_request *request)
 {
     lease->sent_usec = loop_now(lease->loop);
+    lease->creates = text_equal(request->method, "POST");
     kube_send(lease->client, request, receive_written, lease, &lease->handle);
 }
 
