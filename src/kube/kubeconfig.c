@@ -198,7 +198,7 @@ static int read_user_entry(const json_t *user, const json_t *cluster, const char
     r = decode_data_member(user, "client-certificate-data", &config->certificate_data, error);
     if (r == 0)
         r = decode_data_member(user, "client-key-data", &config->key_data, error);
-    if (r == 0 && kube_get(user, "exec"))
+    if (r == 0 && kube_get(user, "exec") && !json_is_null(kube_get(user, "exec")))
         r = credential_plugin_read(kube_get(user, "exec"), cluster, directory, &config->plugin,
                                    error);
     return r;
