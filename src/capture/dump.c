@@ -13,6 +13,8 @@ enum {
 
 uint64_t capture_ghost_limit(const struct capture_request *request)
 {
+    if (request->ghost_limit > UINT32_MAX) /* the most that a request to CRIU can have */
+        return UINT32_MAX;
     return request->ghost_limit ? request->ghost_limit : GHOST_LIMIT;
 }
 

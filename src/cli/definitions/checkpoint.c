@@ -121,7 +121,7 @@ static const struct option_definition checkpoint_options[] = {
      .initial = "1G",
      .help = "Largest deleted file that is saved if a process still has it open",
      .more = "The contents of such a file exist nowhere else, so they must be in the snapshot. The "
-             "checkpoint fails if a file is larger.",
+             "checkpoint fails if a file is larger. CRIU saves at most 4 GiB of each.",
      .example = "snapshotctl checkpoint llama --ghost-limit 4G"},
     END_OF_OPTIONS,
 };
