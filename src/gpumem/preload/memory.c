@@ -328,6 +328,16 @@ static int export_all(struct vault_packing *packing, struct gpumem_reply *reply)
     return r < 0 ? r : 0;
 }
 
+static void release_all_objects(void)
+{
+    for (uint32_t i = 0; i < object_end; i++) {
+        if (objects[i].handle)
+            (void)driver.mem_release(objects[i].handle);
+        objects[i].handle = 0;
+    }
+    groups_clear();
+}
+
 int memory_hand_over(int *ret_vault, struct gpumem_reply *reply)
 {
     static struct vault_packing packing; /* too large for the stack of the service thread */
@@ -349,12 +359,7 @@ int memory_hand_over(int *ret_vault, struct gpumem_reply *reply)
         return r;
     }
     descriptors_hide();
-    for (uint32_t i = 0; i < object_end; i++) {
-        if (objects[i].size > 0)
-            (void)driver.mem_release(objects[i].handle);
-        objects[i].handle = 0;
-    }
-    groups_clear();
+    release_all_objects();
     /* After all steps that can fail, because only memory_take_back() restores the stacks. */
     stacks_free();
     *ret_vault = vault;
@@ -379,8 +384,7 @@ static int import_group(int group, int number, uint32_t *next, struct gpumem_rep
          * snapshot. */
         if (r == 0 && (!object || object->size != described[slot].size))
             r = -EBADMSG;
-        /* An earlier attempt may have imported the first objects before it failed. */
-        if (r == 0 && object->handle == 0)
+        if (r == 0)
             result = driver.mem_import(&object->handle, (void *)(intptr_t)fds[slot],
                                        STASIS_CU_MEM_HANDLE_TYPE_POSIX_FD);
         if (result != STASIS_CU_SUCCESS)
@@ -430,7 +434,10 @@ int memory_take_back(int vault, struct gpumem_reply *reply)
             (void)driver.mem_unmap(mappings[i].start, mappings[i].size);
         r = report_driver_error(reply, "cuMemMap", result);
     }
-    if (r == 0)
+    /* The next attempt may come with another copy of the memory. */
+    if (r < 0)
+        release_all_objects();
+    else
         descriptors_show();
     return r;
 }
