@@ -452,6 +452,13 @@ int direct_give_memory(pid_t pid, int vault, struct error *error)
     return r < 0 ? r : call_service(pid, GPUMEM_OPEN, 0, -1, NULL, error);
 }
 
+bool direct_has_memory(pid_t pid)
+{
+    struct gpumem_reply reply;
+
+    return inspect_library(pid, &reply) && reply.state != GPUMEM_AWAY;
+}
+
 void direct_recover_memory(pid_t pid, int vault)
 {
     struct gpumem_reply reply;

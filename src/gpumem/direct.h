@@ -23,3 +23,6 @@ int direct_give_memory(pid_t pid, int vault, struct error *error);
 /* Gives the memory to a process that continues without it after a failure, in case the process that
  * had to do it has died. Does nothing if the memory is there. */
 void direct_recover_memory(pid_t pid, int vault);
+
+/* Whether the library in a process answers that its device memory is there. */
+bool direct_has_memory(pid_t pid);

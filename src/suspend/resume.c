@@ -157,9 +157,22 @@ static int restore_gpu_state(struct resume *resume, struct error *error)
     return r;
 }
 
+/* Another resume makes a new copy of all memory. Processes that have the first copy would no longer
+ * share theirs with the others. */
+static bool may_be_repeated(const struct resume *resume)
+{
+    bool shared = false, returned = false;
+
+    for (size_t i = 0; i < resume->count; i++) {
+        shared |= resume->targets[i].objects.same_count > 0;
+        returned |= direct_has_memory(resume->targets[i].inner);
+    }
+    return !shared || !returned;
+}
+
 /* Lets the processes continue. If that fails because helpers have died, cuda_group_abort() and
  * direct_recover_memory() do what is left. If these fail, too, the tree stays suspended, and the
- * user can try again. */
+ * user can try again; or else the broker keeps the memory, and tries until it succeeds. */
 static int resume_processes(struct resume *resume, struct error *error)
 {
     CLEANUP(error_done) struct error problem = ERROR_INIT;
@@ -173,9 +186,10 @@ static int resume_processes(struct resume *resume, struct error *error)
     r = cuda_group_abort(&resume->group, NULL);
     for (size_t i = 0; i < resume->count; i++)
         direct_recover_memory(resume->targets[i].inner, resume->vaults[i]);
-    if (r == 0)
+    if (r == 0 || cuda_group_abort(&resume->group, NULL) == 0)
         return 0;
-    (void)suspension_begin(resume->subject.directory, NULL);
+    if (may_be_repeated(resume))
+        (void)suspension_begin(resume->subject.directory, NULL);
     error_move(error, &problem);
     return r;
 }

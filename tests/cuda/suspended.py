@@ -35,6 +35,10 @@ def points(prefix):
     return [name for name in names if name.startswith(prefix)]
 
 
+def inner_pid(pid):
+    return status_field(pid, pid, "NSpid").split()[-1]
+
+
 class Subject:
     """A workload of `snapshotctl run`, and what it says."""
 
@@ -303,6 +307,17 @@ def test_memory_through_the_driver(subject):
 
 
 @pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", ready="ok")
+def test_shared_memory_that_one_process_gets_late(subject):
+    # The other one runs already, so a second resume must not make a second copy.
+    subject.suspend()
+    subject.setup.machine(f"fail-pid {inner_pid(tree(subject.pid)[-1])} import 999")
+    subject.expect_refused("gpu-memory-failed", "resume", subject.name)
+    subject.setup.machine()
+    subject.tool.run("resume", subject.name)
+    subject.verify()
+
+
+@pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", ready="ok")
 def test_memory_that_processes_share(subject):
     child = tree(subject.pid)[-1]
     for _ in range(2):
@@ -317,6 +332,19 @@ def test_memory_that_processes_share(subject):
 def test_small_memory_that_processes_share(subject):
     # The driver would hang with the process that has opened it, and that has no other memory.
     subject.expect_refused("gpu-memory-ipc-small", "suspend", subject.name, status=3)
+    subject.verify()
+
+
+def test_second_resume_after_a_failed_mapping(subject):
+    # The program must not compute in the first copy, and later hand over the second one.
+    subject.suspend()
+    subject.setup.machine(f"fail-pid {inner_pid(subject.pid)} map 999")
+    subject.expect_refused("gpu-memory-failed", "resume", subject.name)
+    subject.setup.machine()
+    subject.resume()
+    subject.verify()
+    subject.suspend()
+    subject.resume()
     subject.verify()
 
 
