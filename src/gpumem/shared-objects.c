@@ -68,6 +68,7 @@ void shared_objects_find(struct shared_objects *objects)
     qsort(sorted, objects->count, sizeof *sorted, compare_files);
     for (uint32_t i = 0, equal; i < objects->count; i += equal) {
         const struct shared_object *best = sorted[i];
+        bool all_imported = true;
 
         for (equal = 1; i + equal < objects->count; equal++) {
             if (compare_files(&sorted[i], &sorted[i + equal]) != 0)
@@ -78,8 +79,9 @@ void shared_objects_find(struct shared_objects *objects)
         for (uint32_t k = i; k < i + equal; k++) {
             sorted[k]->of_process = best->process;
             sorted[k]->of_object = best->object;
+            all_imported &= sorted[k]->imported;
         }
-        objects->unmatched += equal == 1;
+        objects->unmatched += equal == 1 || all_imported;
     }
 }
 

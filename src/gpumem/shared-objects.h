@@ -23,7 +23,7 @@ struct shared_object {
 
 struct shared_objects {
     uint32_t count;
-    uint32_t unmatched; /* objects that no other process in the list has */
+    uint32_t unmatched; /* objects that only one process in the list has, or that none has made */
     struct shared_object list[SHARED_OBJECTS_MAXIMUM];
 };
 
