@@ -250,7 +250,7 @@ static void serve_request(const struct gpumem_request *request, const int receiv
     /* Unlike GPUMEM_CLOSE, GPUMEM_ADMIT leaves the gate closed after a timeout. */
     if (!service_send(received[0], &reply, sizeof reply,
                       request->step == GPUMEM_HAND_OVER && reply.result == 0 ? vault : -1) &&
-        (reply.result == 0 || request->step == GPUMEM_ADMIT))
+        (reply.result == 0 || (request->step == GPUMEM_ADMIT && reply.result == -ETIMEDOUT)))
         undo_step(request->step);
 }
 
