@@ -21,7 +21,7 @@
 #include "gpumem/protocol.h"
 #include "gpumem/vault.h"
 
-enum { STACK_SIZE = 1 << 20, ADMISSION_MSEC = 5 };
+enum { STACK_SIZE = 1 << 20, ADMISSION_MSEC = 5, QUIET_MSEC = 100 };
 
 static struct gpumem_control control = {
     .mark = GPUMEM_MARK_BEGIN GPUMEM_MARK_END, .version = GPUMEM_PROTOCOL_VERSION, .socket = -1};
@@ -49,10 +49,14 @@ static void close_vault(void)
 
 static int hand_over_memory(struct gpumem_reply *reply)
 {
+    bool quiet = false;
     struct rlimit limit;
     int r;
 
-    if (state != GPUMEM_CLOSED || !gate_is_quiet())
+    /* A thread that arrives at the closed gate counts as inside for a moment. */
+    for (int i = 0; state == GPUMEM_CLOSED && i < QUIET_MSEC && !(quiet = gate_is_quiet()); i++)
+        (void)poll(NULL, 0, 1);
+    if (!quiet)
         return -EBADFD;
     allocate_free_late();
     memory_lock();
