@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gpumem/preload/ipc.h"
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -164,8 +165,10 @@ void ipc_serve(void)
     struct ipc_handle handle;
     int fd = -1;
 
-    if (peer < 0)
+    if (peer < 0) {
+        (void)usleep(10 * 1000); /* without a free descriptor, poll(2) reports the peer again */
         return;
+    }
     /* There is one service thread. A peer that sends nothing must not keep it from a checkpoint. */
     (void)setsockopt(peer, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     if (is_same_user(peer) && recv(peer, &handle, sizeof handle, 0) == sizeof handle &&
@@ -202,7 +205,8 @@ static int connect_to(uint64_t name, const char *suffix, bool visible)
     struct sockaddr_un address;
 
     if (fd >= 0 &&
-        connect(fd, (struct sockaddr *)&address, socket_address(name, suffix, &address)) == 0 &&
+        TEMP_FAILURE_RETRY(connect(fd, (struct sockaddr *)&address,
+                                   socket_address(name, suffix, &address))) == 0 &&
         (!visible || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &credentials, &length) == 0 &&
                       credentials.pid > 0)))
         return fd;
@@ -268,7 +272,7 @@ static int request_descriptor(const struct ipc_handle *handle)
     if (socket_fd < 0)
         return -1;
     if (send(socket_fd, handle, sizeof *handle, MSG_NOSIGNAL) == sizeof *handle &&
-        recvmsg(socket_fd, &message, MSG_CMSG_CLOEXEC) == 1) {
+        TEMP_FAILURE_RETRY(recvmsg(socket_fd, &message, MSG_CMSG_CLOEXEC)) == 1) {
         header = CMSG_FIRSTHDR(&message);
         if (header && header->cmsg_type == SCM_RIGHTS && header->cmsg_len == CMSG_LEN(sizeof(int)))
             memcpy(&fd, CMSG_DATA(header), sizeof fd);
