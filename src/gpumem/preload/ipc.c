@@ -30,14 +30,15 @@ struct ipc_handle {
     uint64_t requested;
     uint32_t object;
     uint32_t device;
-    uint64_t pids; /* pid namespace of the process that has made it */
-    uint64_t reserved[2];
+    uint64_t pids;   /* pid namespace of the process that has made it */
+    uint64_t serial; /* of the object, whose index is used again after it is freed */
+    uint64_t reserved;
 };
 
 _Static_assert(sizeof(struct ipc_handle) == sizeof(struct stasis_cu_ipc_mem_handle), "the handle");
 
 static int listener = -1;
-static uint64_t listener_name;
+static uint64_t listener_name, last_serial;
 static uint64_t first_pids; /* pid namespace of this process before any restore */
 
 int ipc_listener(void)
@@ -103,13 +104,15 @@ static bool make_handle(uint32_t index, uint64_t requested, struct stasis_cu_ipc
 
     if (!start_listener())
         return false;
-    object->given = true;
+    if (!object->serial)
+        object->serial = ++last_serial;
     memcpy(handle,
            &(struct ipc_handle){.mark = HANDLE_MARK,
                                 .name = listener_name,
                                 .size = object->size,
                                 .requested = requested,
                                 .object = index,
+                                .serial = object->serial,
                                 .device = (uint32_t)object->properties.location.id,
                                 .pids = pid_namespace()},
            sizeof *handle);
@@ -175,7 +178,8 @@ void ipc_serve(void)
         handle.mark == HANDLE_MARK && handle.name == listener_name) {
         memory_lock();
         object = memory_object_at(handle.object);
-        if (object && object->given && object->size == handle.size)
+        if (object && object->serial && object->serial == handle.serial &&
+            object->size == handle.size)
             fd = memory_export(object);
         memory_unlock();
     }
@@ -297,7 +301,7 @@ static struct memory_mapping *find_opened(const struct ipc_handle *handle)
 
     for (size_t i = 0; i < count; i++) {
         if (first[i].opened > 0 && first[i].origin == handle->name &&
-            first[i].origin_object == handle->object)
+            first[i].origin_serial == handle->serial)
             return &first[i];
     }
     return NULL;
@@ -336,7 +340,7 @@ static stasis_cu_result open_new(const struct ipc_handle *handle, int fd,
     mapping = memory_find(*pointer);
     mapping->opened = 1;
     mapping->origin = handle->name;
-    mapping->origin_object = handle->object;
+    mapping->origin_serial = handle->serial;
     return STASIS_CU_SUCCESS;
 }
 

@@ -34,7 +34,7 @@ struct memory_object {
     uint64_t devices; /* mask of those that can access it, while it is handed over */
     bool foreign;     /* another process may have it, too */
     bool imported;    /* another process has made it */
-    bool given;       /* a handle of legacy IPC was created for it */
+    uint64_t serial;  /* in its handles of legacy IPC; 0: none was created */
     /* The last descriptor of it that the program had, and may still have (descriptors.h); 0: none.
      */
     int32_t descriptor;
@@ -50,8 +50,8 @@ struct memory_mapping {
     stasis_cu_context context; /* context of that allocation; NULL: it was destroyed */
     /* For memory that was opened by legacy IPC: how often, and the object and socket name of the
      * other process. */
-    uint32_t opened, origin_object;
-    uint64_t origin;
+    uint32_t opened;
+    uint64_t origin_serial, origin;
     /* Freed during a stream capture, when waiting is not allowed, or in the order of a stream. */
     bool freed;
     stasis_cu_event unused;           /* complete when that stream has got so far; else NULL */
