@@ -106,8 +106,7 @@ static stasis_cu_result allocate_on_device(stasis_cu_pointer *pointer, size_t si
     return result;
 }
 
-/* Waits for the streams that still use freed memory. Returns whether some may be free now. */
-static bool await_freed(void)
+bool allocate_await_freed(void)
 {
     stasis_cu_context context = NULL;
     bool any;
@@ -130,7 +129,7 @@ stasis_cu_result allocate_mem_alloc(stasis_cu_pointer *pointer, size_t size)
         driver.ctx_get_device(&device) != STASIS_CU_SUCCESS || device >= MEMORY_DEVICES_MAXIMUM)
         return driver.mem_alloc(pointer, size);
     result = allocate_on_device(pointer, size, device);
-    if (result == STASIS_CU_ERROR_OUT_OF_MEMORY && await_freed())
+    if (result == STASIS_CU_ERROR_OUT_OF_MEMORY && allocate_await_freed())
         result = allocate_on_device(pointer, size, device);
     /* The driver also handles what failed here for any other reason than a lack of memory. */
     return result == STASIS_CU_SUCCESS || result == STASIS_CU_ERROR_OUT_OF_MEMORY

@@ -30,6 +30,10 @@ stasis_cu_result allocate_unmap(struct memory_mapping *mapping);
 /* Waits for all work of a context. It may use memory that is about to be unmapped. */
 stasis_cu_result allocate_await_work(stasis_cu_context context);
 
+/* Waits for the streams that still use freed memory. Returns whether allocate_free_late() may free
+ * some now. Call it without the memory lock. */
+bool allocate_await_freed(void);
+
 /* Whether a stream is being captured into a graph. */
 bool allocate_captures_running(void);
 

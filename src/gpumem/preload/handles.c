@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <unistd.h>
 
+#include "gpumem/preload/allocate.h"
 #include "gpumem/preload/descriptors.h"
 #include "gpumem/preload/driver.h"
 #include "gpumem/preload/memory.h"
@@ -121,6 +122,10 @@ stasis_cu_result handles_mem_create(stasis_cu_handle *handle, size_t size,
     exportable = *properties;
     exportable.requested_handle_types = STASIS_CU_MEM_HANDLE_TYPE_POSIX_FD;
     result = driver.mem_create(handle, size, &exportable, flags);
+    if (result == STASIS_CU_ERROR_OUT_OF_MEMORY && allocate_await_freed()) {
+        allocate_free_late();
+        result = driver.mem_create(handle, size, &exportable, flags);
+    }
     if (result == STASIS_CU_SUCCESS) {
         memory_lock();
         (void)add_program_object(size, properties, handle);
