@@ -313,6 +313,8 @@ static int load_memory(void *context, const struct progress *progress, struct er
         r = link_process(load, i, error);
     if (r == 0)
         r = parallel_run(load->threads, run_load_thread, load, error);
+    if (r == 0 && atomic_load(&load->fill.done) != load->fill.total)
+        return error_set(error, "snapshot-extents", EBADMSG, "The snapshot lacks device memory");
     return r < 0 ? r : send_vaults(load, error);
 }
 
