@@ -140,6 +140,9 @@ static int start_device_copy(struct suspend *suspend, struct error *error)
         r = cuda_group_get_memory_fd(group, i, &source->vault, error);
         suspend->count += r == 0;
     }
+    if (r == 0 && suspend->count > 0 && !suspend->save)
+        return error_set(error, "gpu-memory-changed", 0,
+                         "A process has allocated GPU memory meanwhile");
     return r < 0 || suspend->count == 0
                ? r
                : device_save_begin(suspend->save, suspend->sources, suspend->count, error);
