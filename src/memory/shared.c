@@ -128,7 +128,8 @@ static void index_ranges(const struct memory_process *processes, size_t count,
 
     for (size_t i = 0; i < count; i++) {
         ret_first[i] = next;
-        while (next < selection->count && selection->ranges[next].pid == processes[i].pid)
+        while (next < selection->count && selection->ranges[next].pid == processes[i].pid &&
+               !selection->ranges[next].inode)
             next++;
     }
     ret_first[count] = next;
