@@ -307,12 +307,12 @@ int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *g
     CLEANUP(free_device_save) struct device_save *save = allocate(sizeof *save);
     int r;
 
+    save->near = save->far = -1;
     save->bulk = bulk;
     save->threads = device_save_threads();
     save->shared_objects = helper_memory(sizeof *save->shared_objects);
     if (!save->shared_objects)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for the GPU worker");
-    save->near = save->far = -1;
     for (; save->gpu_count < gpu_count && save->gpu_count < VAULT_GPUS; save->gpu_count++)
         save->gpu_uuids[save->gpu_count] = gpus[save->gpu_count];
     r = ipc_pair(&save->near, &save->far);
