@@ -134,6 +134,24 @@ static int check_lost_file(struct apply *apply, const struct rootfs_entry *entry
                      entry->path, entry->user);
 }
 
+/* Runtimes and their hooks write the same files in each container, such as the links to NVIDIA's
+ * libraries. So a file of another user counts only if it is missing, or has another size. */
+static void count_skipped_entry(struct apply *apply, const struct rootfs_entry *entry)
+{
+    struct rootfs_summary *summary = &apply->contents.summary;
+    int directory = rootfs_target_parent(&apply->target, entry->path);
+    struct statx st;
+    bool exists = directory >= 0 && name_stat(directory, path_name(entry->path), &st) == 0;
+    bool differs = exists == (entry->kind == ENTRY_WHITEOUT);
+
+    if (exists && entry->kind == ENTRY_FILE)
+        differs =
+            entry->user == apply->target.creator->users[1] || st.stx_size != (uint64_t)entry->size;
+    if (differs && entry->kind != ENTRY_MOUNT_POINT && entry->kind != ENTRY_DIRECTORY &&
+        summary->skipped++ == 0)
+        (void)snprintf(summary->first_skipped, sizeof summary->first_skipped, "/%s", entry->path);
+}
+
 /* For an unprivileged user, only changes that this user could have made are applied. Everything
  * else stays as it is in the target. */
 static int apply_as_unprivileged(struct apply *apply, const struct rootfs_entry *entry,
@@ -149,10 +167,8 @@ static int apply_as_unprivileged(struct apply *apply, const struct rootfs_entry 
         return r;
     }
     error_done(&problem);
-    if (r < 0 && entry->kind != ENTRY_MOUNT_POINT && entry->kind != ENTRY_DIRECTORY &&
-        apply->contents.summary.skipped++ == 0)
-        (void)snprintf(apply->contents.summary.first_skipped,
-                       sizeof apply->contents.summary.first_skipped, "/%s", entry->path);
+    if (r < 0)
+        count_skipped_entry(apply, entry);
     return r < 0 ? check_lost_file(apply, entry, error) : 0;
 }
 

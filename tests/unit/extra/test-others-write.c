@@ -284,6 +284,21 @@ static void test_read_only_objects(void **state)
     assert_string_equal(from, to);
 }
 
+static void test_skipped_files(void **state)
+{
+    const struct scene *scene = *state;
+    const struct rootfs_apply_options options = {.creator = &user};
+    struct rootfs_summary summary;
+
+    put_file(scene->from_fd, "of-a-hook", "same", 0644);
+    put_file(scene->from_fd, "of-a-script", "new", 0644);
+    save(scene);
+    put_file(scene->to_fd, "of-a-hook", "same", 0644);
+    assert_int_equal(tree_apply(scene->archive, scene->to_fd, &options, &summary, NULL), 0);
+    assert_int_equal(summary.skipped, 1);
+    assert_string_equal(summary.first_skipped, "/of-a-script");
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -292,7 +307,7 @@ int main(void)
         TEST(test_tree_of_user),          TEST(test_tree_of_root),
         TEST(test_missing_files_of_user), TEST(test_missing_files_of_root),
         TEST(test_rights_of_user),        TEST(test_lost_file),
-        TEST(test_read_only_objects),
+        TEST(test_skipped_files),         TEST(test_read_only_objects),
     };
 
     if (!fixture_isolate())
