@@ -74,6 +74,8 @@ def stay(pointer, other):
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
     for number in range(1, 1 << 30):
         signal.sigwait([signal.SIGUSR1])
+        if number > 1 and int.from_bytes(read(pointer + 64, 8), "little") != number - 1:
+            print("FAIL an earlier write is lost", flush=True)
         write(pointer + 64, number.to_bytes(8, "little"))
         other.stdin.write("go on\n")
         other.stdin.flush()

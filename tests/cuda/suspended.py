@@ -335,10 +335,11 @@ def test_small_memory_that_processes_share(subject):
     subject.verify()
 
 
+@pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", ready="ok")
 def test_second_resume_after_a_failed_mapping(subject):
     # The program must not compute in the first copy, and later hand over the second one.
     subject.suspend()
-    subject.setup.machine(f"fail-pid {inner_pid(subject.pid)} map 999")
+    subject.setup.machine(*(f"fail-pid {inner_pid(pid)} map 999" for pid in tree(subject.pid)))
     subject.expect_refused("gpu-memory-failed", "resume", subject.name)
     subject.setup.machine()
     subject.resume()
