@@ -31,6 +31,7 @@ static const struct meaning meanings[] = {
     {"other-architecture", STATUS_REFUSED},
     {"cpu-lacks-feature", STATUS_REFUSED},
     {"landlock", STATUS_REFUSED},
+    {"too-many-groups", STATUS_REFUSED},
     {"memory-protected", STATUS_REFUSED},
     {"process-keyring", STATUS_REFUSED},
     {"shm-attributes", STATUS_REFUSED},

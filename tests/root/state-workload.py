@@ -462,6 +462,10 @@ def huge_pages_on_request(_):
     return lambda: libc.prctl(42, 0, 0, 0, 0)
 
 
+def many_groups(_):
+    os.setgroups(range(10**9, 10**9 + 800))
+
+
 def time_slice(_):
     now = ctypes.create_string_buffer(48)
     call(libc.syscall, SCHED_SETATTR, 0, struct.pack("IIQiIQQQ", 48, 0, 0, os.nice(0), 0, 5000000, 0, 0), 0)

@@ -179,6 +179,7 @@ ROWS = [
     ("protection_keys_beside_code", kept),
     ("protection_keys_before_code", kept),
     ("huge_pages_on_request", kept),
+    ("many_groups", refused, "too-many-groups"),
     ("time_slice", kept),
     ("extended_attributes", kept),
     ("packet_headers", kept),
