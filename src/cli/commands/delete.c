@@ -69,9 +69,9 @@ int command_delete(const struct invocation *invocation, struct error *error)
         return r;
     /* A version that is published meanwhile was not meant. */
     if (!version && !option_flag(invocation, "all-versions"))
-        reference = listed = text_format("%s@%s", id, list.entries[0].version);
+        listed = text_format("%s@%s", id, list.entries[0].version);
     /* The list from before the deletion shows which versions were deleted. */
-    r = store_delete(store, reference, error);
+    r = store_delete(store, listed ? listed : reference, error);
     if (r < 0)
         return r;
     if (r == STORE_FREED_LATER)
