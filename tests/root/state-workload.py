@@ -466,6 +466,13 @@ def many_groups(_):
     os.setgroups(range(10**9, 10**9 + 800))
 
 
+def open_shared_memory(_):
+    memory = mmap.mmap(-1, PAGE)
+    start = ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    file = os.open(f"/proc/self/map_files/{start:x}-{start + PAGE:x}", os.O_RDWR)
+    return lambda: os.pwrite(file, data := os.urandom(8), 0) and memory[:8] == data
+
+
 def time_slice(_):
     now = ctypes.create_string_buffer(48)
     call(libc.syscall, SCHED_SETATTR, 0, struct.pack("IIQiIQQQ", 48, 0, 0, os.nice(0), 0, 5000000, 0, 0), 0)

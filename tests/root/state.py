@@ -180,6 +180,7 @@ ROWS = [
     ("protection_keys_before_code", kept),
     ("huge_pages_on_request", kept),
     ("many_groups", refused, "too-many-groups"),
+    ("open_shared_memory", kept),
     ("time_slice", kept),
     ("extended_attributes", kept),
     ("packet_headers", kept),

@@ -78,6 +78,9 @@ static void check_mount(struct inspection *inspection, const struct inspected *i
 {
     if (text_starts_with(file->path, "/secretmem"))
         return; /* check_descriptors() and check_mappings() report this */
+    /* Shared anonymous memory, opened through /proc/PID/map_files. CRIU saves it like a memfd. */
+    if (file->deleted && text_starts_with(file->path, "/dev/zero"))
+        return;
     if (is_message_queue(inspected, file))
         finding_add(inspection, "message-queue", PREFLIGHT_REFUSE, inspected->process, NULL,
                     "%s is the POSIX message queue %s", file->where, file->path);
