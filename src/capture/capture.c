@@ -48,6 +48,7 @@ static int run_preflight(struct capture *capture, struct preflight_report *ret_r
         .supervisor = source->workload ? source->workload->supervisor : 0,
         .leave_running = request->leave_running,
         .tcp = request->tcp,
+        .skip_in_flight = request->skip_in_flight,
         .ghost_limit = capture_ghost_limit(request),
         .rehearsal = request->rehearse != NULL,
         .compression = request->compression,

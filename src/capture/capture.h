@@ -53,6 +53,7 @@ struct capture_request {
     enum tcp_policy tcp;
     /* limit for locking CUDA and for the time that the source is frozen; 0: default */
     unsigned timeout_seconds;
+    bool skip_in_flight;          /* omit TCP connections that are not accepted yet */
     uint64_t ghost_limit;         /* maximum size of a deleted file in bytes; 0: default */
     enum compression compression; /* of bulk data */
     bool keep_logs;

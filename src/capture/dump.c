@@ -89,6 +89,7 @@ int capture_request_dump(const struct capture *capture, struct criu_session *ses
         .shell_job = (source->namespace_pid ? root->inner_sid : root->sid) != pid,
         .tcp = request->tcp,
         .network_lock = needs_network_lock(capture) ? NETWORK_LOCK_NFT : NETWORK_LOCK_NONE,
+        .skip_in_flight = request->skip_in_flight,
         .ghost_limit = capture_ghost_limit(request),
         .timeout_seconds = capture_timeout(request),
         .external = external,

@@ -15,6 +15,7 @@ struct capture_request capture_request_read(const struct invocation *invocation)
         .tcp = text_equal(tcp, "close")    ? TCP_CLOSE
                : text_equal(tcp, "refuse") ? TCP_REFUSE
                                            : TCP_KEEP,
+        .skip_in_flight = option_flag(invocation, "skip-in-flight"),
         .ghost_limit = option_number(invocation, "ghost-limit"),
         .compression = compression_from_name(option_text(invocation, "compress")),
         .leave_running = option_flag(invocation, "leave-running"),

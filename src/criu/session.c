@@ -510,6 +510,8 @@ int criu_session_dump(struct criu_session *session, const struct criu_dump *dump
     options.network_lock = dump->network_lock == NETWORK_LOCK_NFT
                                ? CRIU__NETWORK_LOCK__LOCK_NFTABLES
                                : CRIU__NETWORK_LOCK__LOCK_SKIP;
+    options.has_tcp_skip_in_flight = 1;
+    options.tcp_skip_in_flight = dump->skip_in_flight;
     options.has_ghost_limit = 1;
     /* The field has only 32 bits in CRIU's protocol. */
     options.ghost_limit = dump->ghost_limit > UINT32_MAX ? UINT32_MAX : (uint32_t)dump->ghost_limit;

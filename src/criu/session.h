@@ -48,6 +48,7 @@ struct criu_dump {
     bool shell_job; /* the session or terminal of the root belongs to a process outside the tree */
     enum tcp_policy tcp;
     enum network_lock network_lock;
+    bool skip_in_flight;         /* omit TCP connections that are not accepted yet */
     uint64_t ghost_limit;        /* largest deleted file that is saved, in bytes */
     unsigned timeout_seconds;    /* for freezing the tree */
     const char *const *external; /* NULL-terminated, or NULL */

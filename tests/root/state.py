@@ -88,6 +88,12 @@ def policy_on_two_nodes(case, level):
         subprocess.run(["umount", online], check=True)
 
 
+def skipped_on_request(case):
+    case.start()
+    equal(case.product.refusal("w"), "tcp-backlog")
+    case.product.restore(case.product.checkpoint("w", "--skip-in-flight")["id"], "--name", "w").expect(1)
+
+
 def noted(case, code):
     """Only preflight mentions it."""
     case.start()
@@ -181,6 +187,7 @@ ROWS = [
     ("huge_pages_on_request", kept),
     ("many_groups", refused, "too-many-groups"),
     ("open_shared_memory", kept),
+    ("waiting_client", skipped_on_request),
     ("time_slice", kept),
     ("extended_attributes", kept),
     ("packet_headers", kept),

@@ -178,6 +178,11 @@ def segment_size(_):
     return size_after_sending
 
 
+def waiting_client(_):
+    KEPT.append(socket.create_server(("127.0.0.1", 0)))
+    socket.create_connection(KEPT[0].getsockname()).close()
+
+
 def corked_datagram(_):
     KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
     KEPT[0].setsockopt(socket.IPPROTO_UDP, 1, 1)
