@@ -188,6 +188,7 @@ ROWS = [
     ("many_groups", refused, "too-many-groups"),
     ("open_shared_memory", kept),
     ("waiting_client", skipped_on_request),
+    ("closed_sender", reported, "unread-lost"),
     ("time_slice", kept),
     ("extended_attributes", kept),
     ("packet_headers", kept),

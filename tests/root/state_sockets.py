@@ -183,6 +183,13 @@ def waiting_client(_):
     socket.create_connection(KEPT[0].getsockname()).close()
 
 
+def closed_sender(_):
+    server = socket.create_server(("127.0.0.1", 0))
+    with socket.create_connection(server.getsockname()) as sender:
+        KEPT.append(server.accept())
+        sender.send(bytes(1 << 24), socket.MSG_DONTWAIT)
+
+
 def corked_datagram(_):
     KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
     KEPT[0].setsockopt(socket.IPPROTO_UDP, 1, 1)

@@ -182,6 +182,12 @@ static void check_connection(struct inspection *inspection, const struct inspect
     CLEANUP(free_ptr) char *local = socket_local_text(entry);
     CLEANUP(free_ptr) char *remote = socket_remote_text(entry);
 
+    /* No process has the peer any more, so it is not saved. Its FIN counts as one byte. */
+    if (policy == TCP_KEEP && peer && peer->inode == 0 && peer->send_queue > 1)
+        finding_add(inspection, "unread-lost", PREFLIGHT_WARN,
+                    socket_owner_process(inspection, found), NULL,
+                    "descriptor %d has a closed peer with data that is not delivered yet",
+                    socket_descriptor(inspection, found)->fd);
     if (!inside)
         finding_add(inspection, "tcp-outside", outside_level(policy),
                     socket_owner_process(inspection, found), NULL,
