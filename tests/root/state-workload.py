@@ -473,6 +473,12 @@ def open_shared_memory(_):
     return lambda: os.pwrite(file, data := os.urandom(8), 0) and memory[:8] == data
 
 
+def file_of_ended_child(_):
+    child = forked(os.getpid)
+    os.open(f"/proc/{child}/status", os.O_RDONLY)
+    os.waitpid(child, 0)
+
+
 def time_slice(_):
     now = ctypes.create_string_buffer(48)
     call(libc.syscall, SCHED_SETATTR, 0, struct.pack("IIQiIQQQ", 48, 0, 0, os.nice(0), 0, 5000000, 0, 0), 0)

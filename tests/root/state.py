@@ -189,6 +189,7 @@ ROWS = [
     ("open_shared_memory", kept),
     ("waiting_client", skipped_on_request),
     ("closed_sender", reported, "unread-lost"),
+    ("file_of_ended_child", kept),
     ("time_slice", kept),
     ("extended_attributes", kept),
     ("packet_headers", kept),

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
+#include "basic/text.h"
 #include "criu-images.pb-c.h"
 #include "criu/images/images.h"
 #include "criu/images/message.h"
@@ -54,6 +56,25 @@ static int taken_ids_read(struct taken_ids *taken, int directory, struct error *
     return r;
 }
 
+/* For an open file in /proc of a process that has ended, CRIU creates a process with that id. Other
+ * steps report a list of files that can't be read. */
+static void taken_ids_add_ended(struct taken_ids *taken, int directory, pid_t end)
+{
+    struct criu_file *files;
+    size_t count;
+
+    if (criu_images_files(directory, &files, &count, NULL) < 0)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        const char *name = files[i].name;
+        long id = text_starts_with(name, "/proc/") ? strtol(name + strlen("/proc/"), NULL, 10) : 0;
+
+        if (id > 0 && id < end)
+            (void)taken_ids_add(taken, (uint32_t)id, NULL);
+    }
+    criu_files_free(files, count);
+}
+
 static int compare_ids(const void *a, const void *b)
 {
     uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
@@ -72,6 +93,7 @@ int criu_images_free_ids(int directory, pid_t end, pid_t wanted, pid_t *ret_befo
         return r;
     if (taken.count == 0)
         return error_set(error, "criu-images", EBADMSG, "pstree.img has no process");
+    taken_ids_add_ended(&taken, directory, end);
     qsort(taken.ids, taken.count, sizeof *taken.ids, compare_ids);
     if (taken.ids[taken.count - 1] >= (uint32_t)end)
         end = ID_LIMIT;
