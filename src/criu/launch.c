@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/personality.h>
 #include <sys/resource.h>
+#include <sys/select.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -243,6 +244,7 @@ static void exec_criu(const struct criu_launch *launch, char *socket_number)
 _Noreturn static void become_criu(const struct criu_launch *launch, int sender)
 {
     char socket_number[16];
+    struct rlimit files;
     sigset_t none;
     /* `own`: the socket for the caller, and a pidfd by which it notices CRIU's end */
     int own[2], far;
@@ -259,6 +261,11 @@ _Noreturn static void become_criu(const struct criu_launch *launch, int sender)
         /* A capture is cancelled by a limit for the size of files (session_revoke). CRIU has to see
          * an error then, and not be killed. */
         (void)signal(SIGXFSZ, SIG_IGN);
+    /* The code that Stasis adds to CRIU uses high descriptors before CRIU raises its limit. */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < FD_SETSIZE) {
+        files.rlim_cur = files.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &files);
+    }
     if (launch->load_namespace > 0 && setns(launch->load_namespace, CLONE_NEWNS) < 0)
         _exit(127);
     if (launch->personality)
