@@ -518,6 +518,7 @@ static void keep_or_remove_logs(const struct capture *capture, int result, bool 
         return;
     }
     logs_keep(path, capture->snapshot.logs);
+    (void)rmdir(path); /* if it is empty, the message must not name it */
     if (result < 0 && faccessat(AT_FDCWD, path, F_OK, 0) == 0) {
         whole = text_format("%s (logs: %s)", error->message, path);
         free(error->message);
