@@ -10,6 +10,7 @@
 #include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <termios.h>
 #include <unistd.h>
@@ -43,8 +44,22 @@ static bool print_output_piece(int log)
 {
     char piece[65536];
     ssize_t n = read(log, piece, sizeof piece);
+    struct stat st;
 
-    return n > 0 && file_write_all(STDOUT_FILENO, piece, (size_t)n) == 0;
+    /* `>/dev/stderr` in a script truncates the log. */
+    if (n == 0 && fstat(log, &st) == 0 && st.st_size < lseek(log, 0, SEEK_CUR))
+        return lseek(log, 0, SEEK_SET) == 0;
+    for (ssize_t done = 0; done < n;) {
+        ssize_t written = write(STDOUT_FILENO, piece + done, (size_t)(n - done));
+
+        if (written >= 0)
+            done += written;
+        else if (errno == EAGAIN) /* whoever shares the pipe may have made it non-blocking */
+            (void)fd_wait(STDOUT_FILENO, POLLOUT, -1);
+        else if (errno != EINTR)
+            return false;
+    }
+    return n > 0;
 }
 
 /* Prints what the workload has written since the last call. */
