@@ -113,6 +113,7 @@ static void read_file_times(struct capture *capture, int root, const struct criu
     const struct file_times_request request = {
         .files = files,
         .only_mapped = only_mapped,
+        .only_written = capture->source.container != NULL,
         .count = count,
         .root = root,
         .is_saved = is_saved,
@@ -120,7 +121,8 @@ static void read_file_times(struct capture *capture, int root, const struct criu
     };
 
     capture->extra_state.files = file_times_read(&request);
-    capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
+    if (!capture->source.container)
+        capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
 }
 
 int capture_save_files(struct capture *capture, struct error *error)
@@ -161,13 +163,13 @@ int capture_save_files(struct capture *capture, struct error *error)
         return r;
     request.files = files;
     /* Files of a container are restored with it. Its volumes are shared with other containers on
-     * purpose, so they may change. */
+     * purpose, so only the files that it writes there are compared. */
     if (source->container) {
         capture_container_find_used_mounts(source->container, files, request.count);
         r = capture_container_save(capture, files, request.count, error);
-    } else {
-        read_file_times(capture, root, files, request.count);
     }
+    if (r == 0)
+        read_file_times(capture, root, files, request.count);
     if (r == 0)
         r = kept_files_save(&request, error);
     criu_files_free(files, request.count);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "basic/cleanup.h"
+#include "basic/file.h"
 #include "basic/text.h"
 #include "extra/kept-files.h"
 #include "extra/remap.h"
@@ -20,7 +21,7 @@ static bool is_compared(const struct file_times_request *request, size_t number)
 
     /* CRIU creates link_remap.N for a deleted file while it saves (remap.h). */
     if (file->socket || !file->opened || file->appended ||
-        strstr(file->name, "/" LINK_REMAP_PREFIX) ||
+        (request->only_written && !file->written) || strstr(file->name, "/" LINK_REMAP_PREFIX) ||
         (kept_file_is_temporary(file->name, NULL) && request->only_mapped[number]) ||
         request->is_saved(file->name, request->context))
         return false;
@@ -34,8 +35,9 @@ static bool is_compared(const struct file_times_request *request, size_t number)
 
 static bool stat_regular(int root, const char *path, struct stat *ret)
 {
-    return path && path[0] == '/' && path[1] && fstatat(root, path + 1, ret, 0) == 0 &&
-           S_ISREG(ret->st_mode);
+    CLEANUP(close_fd) int fd = path ? file_open_in_root(root, path, O_PATH, 0) : -1;
+
+    return fd >= 0 && fstat(fd, ret) == 0 && S_ISREG(ret->st_mode);
 }
 
 static char *format_time(const struct stat *st)

@@ -21,7 +21,8 @@ struct file_times_request {
     const struct criu_file *files; /* from criu_images_files() */
     const bool *only_mapped; /* for each file, whether it is mapped for writing and not open */
     size_t count;
-    int root; /* "/" as the processes see it */
+    bool only_written; /* omit files that the processes only read */
+    int root;          /* "/" as the processes see it */
     /* whether a path is saved with the snapshot */
     bool (*is_saved)(const char *path, const void *context);
     const void *context;

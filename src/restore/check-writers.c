@@ -14,11 +14,13 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/file.h"
 #include "basic/text.h"
 #include "criu/images/images.h"
 #include "extra/remap.h"
 #include "proc/descriptors.h"
 #include "proc/process.h"
+#include "restore/steps.h"
 #include "restore/workload.h"
 
 /* A machine can have a million open files. The copies are usually the newest processes, which are
@@ -60,15 +62,12 @@ static int compare_identities(const void *a, const void *b)
     return majors != 0 ? majors : compare_numbers(one->stx_dev_minor, other->stx_dev_minor);
 }
 
-/* The workload may get a /dev/shm of its own. */
-static bool writes_file_of_others(const struct workload_restore *restore,
+static bool writes_file_of_others(const struct restore_present_files *present,
                                   const struct criu_file *file)
 {
-    bool private_shm = restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
-
     return file->written && file->opened && !file->socket &&
            !text_starts_with(file->name, "/proc/") && !text_starts_with(file->name, "/sys/") &&
-           !(private_shm && text_starts_with(file->name, "/dev/shm/")) &&
+           (!present->includes || present->includes(file->name, present->context)) &&
            !strstr(file->name, "/" LINK_REMAP_PREFIX);
 }
 
@@ -76,24 +75,28 @@ static bool identify_regular_file(int directory, const char *path, struct statx 
 {
     /* Reads the identity from the kernel's memory: a file server that doesn't answer must not block
      * the restore. */
-    return statx(directory, path, AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, ret) == 0 &&
+    return statx(directory, path, AT_STATX_DONT_SYNC | AT_EMPTY_PATH, STATX_TYPE | STATX_INO,
+                 ret) == 0 &&
            S_ISREG(ret->stx_mode);
 }
 
-static int list_written_files(const struct workload_restore *restore, struct written_files *written,
-                              struct error *error)
+static int list_written_files(const struct restore *restore,
+                              const struct restore_present_files *present,
+                              struct written_files *written, struct error *error)
 {
     struct criu_file *files;
     size_t count;
-    int r = criu_images_files(restore->common.images, &files, &count, error);
+    int r = criu_images_files(restore->images, &files, &count, error);
 
     if (r < 0)
         return r;
     for (size_t i = 0; r == 0 && i < count; i++) {
         struct written_file file = {0};
+        CLEANUP(close_fd) int fd = -1;
 
-        if (!writes_file_of_others(restore, &files[i]) ||
-            !identify_regular_file(AT_FDCWD, files[i].name, &file.identity))
+        if (writes_file_of_others(present, &files[i]))
+            fd = file_open_in_root(present->root, files[i].name, O_PATH, 0);
+        if (fd < 0 || !identify_regular_file(fd, "", &file.identity))
             continue;
         r = ARRAY_GROW(written->files, written->count);
         if (r == 0) {
@@ -177,14 +180,15 @@ static char *describe_writer(const char *state, pid_t pid)
     return text;
 }
 
-int workload_restore_check_writers(const struct workload_restore *restore, struct error *error)
+int restore_check_writers(const struct restore *restore,
+                          const struct restore_present_files *present, struct error *error)
 {
     CLEANUP(written_files_done) struct written_files written = {0};
     CLEANUP(free_ptr) pid_t *pids = NULL;
     const struct written_file *shared = NULL;
     uint64_t deadline = clock_now_usec() + SEARCH_USEC;
     size_t count = 0;
-    int r = list_written_files(restore, &written, error);
+    int r = list_written_files(restore, present, &written, error);
 
     if (r < 0 || written.count == 0)
         return r;
@@ -196,13 +200,13 @@ int workload_restore_check_writers(const struct workload_restore *restore, struc
         shared = find_shared_file(pids[--count], &written);
     if (shared) {
         CLEANUP(free_ptr)
-        char *writer = describe_writer(restore->common.options->state, pids[count]);
+        char *writer = describe_writer(restore->options->state, pids[count]);
         CLEANUP(free_ptr)
         char *note = text_format("%s also has %s open for writing, so that data in it gets "
                                  "overwritten [file-written-twice]",
                                  writer, shared->name);
 
-        reporter_note(restore->common.options->reporter, note);
+        reporter_note(restore->options->reporter, note);
     }
     return 0;
 }

@@ -47,6 +47,16 @@ static int check_locks(const struct workload_restore *restore, struct error *err
     return restore->request->rehearsal ? 0 : restore_check_locks(&restore->common, &present, error);
 }
 
+static int report_other_writers(const struct workload_restore *restore, int root,
+                                struct error *error)
+{
+    bool private_shm = restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
+    const struct restore_present_files present = {.root = root,
+                                                  .includes = private_shm ? is_outside_shm : NULL};
+
+    return restore_check_writers(&restore->common, &present, error);
+}
+
 static int check_open_files(const struct workload_restore *restore, struct error *error)
 {
     CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -389,7 +399,7 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
         r = accept_changed_files(restore, root, error);
     if (r == 0)
         r = restore->request->rehearsal ? rehearsal_replace_files(common->images, error)
-                                        : workload_restore_check_writers(restore, error);
+                                        : report_other_writers(restore, root, error);
     directories = remap_missing_directories(common->images, root);
     if (r == 0)
         r = restore_workload(restore, error);

@@ -106,6 +106,12 @@ struct restore_present_files {
     const void *context;
 };
 
+/* Reports a file that another process has open for writing, as the restored processes will
+ * (check-writers.c). It looks at the newest processes first, and stops after 100 ms. Errors:
+ * "criu-protocol", "process-unreadable", "out-of-memory". */
+int restore_check_writers(const struct restore *restore,
+                          const struct restore_present_files *present, struct error *error);
+
 /* Checks that no other process has locked one of these files, if the processes had locked it, too
  * (check-locks.c). Waits a moment for its release. Errors: "file-locked", "snapshot-read",
  * "criu-images". */

@@ -27,11 +27,6 @@ int workload_restore_check_ids(const struct workload_restore *restore, struct er
  * (check-addresses.c). Errors: "address-taken", "socket-taken". */
 int workload_restore_check_addresses(const struct workload_restore *restore, struct error *error);
 
-/* Reports a file that another process has open for writing, as the restored processes will
- * (check-writers.c). It looks at the newest processes first, and stops after 100 ms. Errors:
- * "criu-protocol", "process-unreadable", "out-of-memory". */
-int workload_restore_check_writers(const struct workload_restore *restore, struct error *error);
-
 /* Notes ("later-changes") that the workload ran on after the checkpoint and was not saved again
  * (later-changes.c). */
 void workload_restore_report_later_changes(const struct workload_restore *restore);

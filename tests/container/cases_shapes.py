@@ -425,6 +425,20 @@ def test_connections_closed(case):
         equal(" 01 " in table, connected, f"an established connection after --tcp {choice}")
 
 
+def test_file_changed_in_volume(case):
+    volume = case.volume()
+    (volume / "file").write_text("old")
+    mounts = [(volume, "/data")]
+    source, _ = start(case, usual(case), "busybox", ["sh", "-c", "exec 3<>/data/file; echo ready; sleep 1000"],
+                      mounts=mounts)
+    case.checkpoint_and_end(source)
+    for changed in (False, True):
+        target = case.target(usual(case), "busybox", mounts=mounts)
+        notes = str(case.product.must("restore", "one", "--container-pid", target.pid).json()["notes"])
+        equal(["data-changed" in notes, "file-written-twice" in notes], [changed] * 2, notes)
+        (volume / "file").write_text("new")
+
+
 def test_personalities(case):
     """The first process of a container counts like any other."""
     script = "setarch -R sh -c 'echo ready; exec sleep 1000'; true"
@@ -496,6 +510,7 @@ def cases(kinds):
     for names in (("containerd 1.7", "runc"), ("containerd 2.1", "crun"), ("podman", "crun")):
         yield f"user namespace, {' '.join(names)}", test_user_namespace, *names
     yield "restore --tcp close", test_connections_closed
+    yield "a file of a volume is changed, and written twice", test_file_changed_in_volume
     yield "different personalities", test_personalities
     yield "what is watched in the image", test_watch
     yield "a user that is not root", test_user

@@ -23,6 +23,7 @@
 #include "criu/images/images.h"
 #include "criu/images/sizes.h"
 #include "criu/images/volumes.h"
+#include "extra/file-times.h"
 #include "extra/remap.h"
 #include "image/bulk.h"
 #include "proc/namespaces.h"
@@ -383,6 +384,23 @@ static int accept_changed_files(const struct container_restore *restore, struct 
     return criu_images_accept_sizes(&request, error);
 }
 
+/* Replicas often share files of a volume on purpose, so these are notes and not errors. */
+static int report_shared_files(const struct container_restore *restore, struct error *error)
+{
+    const json_t *files = json_object_get(snapshot_manifest(restore->common.snapshot), "opened");
+    const struct restore_present_files present = {restore->target.root, is_on_volume,
+                                                  &restore->target};
+    CLEANUP(error_done) struct error change = ERROR_INIT;
+
+    if (!restore->request->any_files &&
+        file_times_check(files, present.root, restore->request->append_output, &change) < 0) {
+        CLEANUP(free_ptr) char *note = text_format("%s [data-changed]", change.message);
+
+        reporter_note(restore->common.options->reporter, note);
+    }
+    return restore_check_writers(&restore->common, &present, error);
+}
+
 static int follow_volumes(const struct container_restore *restore, struct error *error)
 {
     CLEANUP(free_ptr) char *lost = NULL;
@@ -418,6 +436,8 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
         r = target_add_protection(restore, error);
     if (r == 0)
         r = follow_volumes(restore, error);
+    if (r == 0 && !restore->request->rehearsal)
+        r = report_shared_files(restore, error);
     if (r == 0)
         r = accept_changed_files(restore, error);
     if (r < 0)
