@@ -190,6 +190,7 @@ ROWS = [
     ("waiting_client", skipped_on_request),
     ("closed_sender", reported, "unread-lost"),
     ("file_of_ended_child", kept),
+    ("foreign_address", kept),
     ("time_slice", kept),
     ("extended_attributes", kept),
     ("packet_headers", kept),

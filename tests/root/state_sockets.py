@@ -190,6 +190,15 @@ def closed_sender(_):
         sender.send(bytes(1 << 24), socket.MSG_DONTWAIT)
 
 
+def foreign_address(_):
+    for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+        KEPT.append(socket.socket(type=kind))
+        KEPT[-1].setsockopt(socket.IPPROTO_IP, 15, 1)  # IP_FREEBIND
+        KEPT[-1].bind(("203.0.113.9", 4000))
+    KEPT[0].listen()
+    return lambda: [one.getsockname() for one in KEPT]
+
+
 def corked_datagram(_):
     KEPT.append(socket.socket(type=socket.SOCK_DGRAM))
     KEPT[0].setsockopt(socket.IPPROTO_UDP, 1, 1)

@@ -37,6 +37,7 @@
 #include "criu/inside/descriptors.h"
 #include "criu/inside/fifos.h"
 #include "criu/inside/forked-devices.h"
+#include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/kernel-cache.h"
 #include "criu/inside/names.h"
@@ -147,6 +148,7 @@ static void go_inside(void)
     amx_begin(CRIU_IMAGES_FD);
     deferred_state_begin(CRIU_IMAGES_FD);
     confinement_begin(CRIU_IMAGES_FD);
+    freebind_begin(CRIU_IMAGES_FD);
     protection_begin(CRIU_IMAGES_FD);
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);

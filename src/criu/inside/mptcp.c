@@ -15,6 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
 
 #ifndef IPPROTO_MPTCP
@@ -56,6 +57,10 @@ EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *l
         return get_default(get_option(fd, SO_DOMAIN), level, option, value, length);
     if (r == 0 && level == SOL_SOCKET && option == SO_PROTOCOL && is_mptcp_listener(fd))
         *(int *)value = IPPROTO_TCP;
+    if (r == 0 && level == IPPROTO_IP && option == IP_FREEBIND && *(char *)value) {
+        number = -freebind_save(fd);
+        r = number ? -1 : 0;
+    }
     errno = number;
     return r;
 }

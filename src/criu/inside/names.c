@@ -18,6 +18,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/rights.h"
 #include "criu/inside/transport.h"
@@ -393,6 +394,7 @@ EXPORTED int bind(int fd, const struct sockaddr *address, socklen_t length)
 
     if (address->sa_family == AF_NETLINK)
         return name_netlink_socket(SYS_bind, fd, address, length);
+    freebind_before_bind(fd, address);
     /* The kernel checks who binds to a port below 1024. */
     if (address->sa_family == AF_INET || address->sa_family == AF_INET6)
         return (int)rights_call(SYS_bind, fd, (uintptr_t)address, length);
