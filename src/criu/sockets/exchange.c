@@ -15,7 +15,7 @@ struct local_port {
     bool fixed; /* others may know the port, so it has to stay */
     /* Not reserved: the port may be shared, or can't be tested without its interface. */
     bool untried;
-    bool v6_only, reuse_address, reuse_port;
+    bool v6_only, reuse_address, reuse_port, freebind;
     uint16_t port;
 };
 
@@ -68,6 +68,7 @@ static bool describe_port(const struct saved_socket *socket, struct local_port *
                                .port = socket->local.port,
                                .v6_only = inet->has_v6_only && inet->v6_only,
                                .reuse_address = inet->options->reuse_address,
+                               .freebind = inet->ip_options && inet->ip_options->freebind,
                                .reuse_port = inet->options->reuse_port};
     switch (socket->role) {
     case ROLE_LISTENER:
@@ -165,6 +166,7 @@ static int reserve_port(struct local_port *port, const struct network_plan *plan
                                    .exact = port->fixed,
                                    .v6_only = port->v6_only,
                                    .reuse_address = port->reuse_address,
+                                   .freebind = port->freebind,
                                    .reuse_port = port->reuse_port};
     int r = plan->reserve(&request, &port->port, plan->context);
 

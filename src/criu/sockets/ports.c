@@ -52,6 +52,8 @@ static int set_port_options(int fd, const struct port_request *request)
         r = set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, request->v6_only);
     if (r == 0 && request->exact && (request->type == SOCK_STREAM || request->reuse_address))
         r = set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    if (r == 0 && request->freebind)
+        r = set_option(fd, IPPROTO_IP, IP_FREEBIND, 1);
     if (r == 0 && request->exact && request->reuse_port)
         r = set_option(fd, SOL_SOCKET, SO_REUSEPORT, 1);
     return r;

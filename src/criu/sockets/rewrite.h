@@ -42,6 +42,7 @@ struct port_request {
     uint16_t port; /* the wanted port; 0: any */
     bool exact;    /* only checks whether exactly this port is free, and does not reserve it */
     bool v6_only;
+    bool freebind;                  /* the address need not exist */
     bool reuse_address, reuse_port; /* for exact ports: options of the saved socket */
 };
 

@@ -566,6 +566,8 @@ static void kept_ports_are_taken_and_bindable(void **state)
     assert_int_equal(port_reservation_add(&request, &second, &reservation), -EADDRINUSE);
     assert_int_equal(network_address_parse("192.0.2.1", &request.address), 0);
     assert_int_equal(port_reservation_add(&request, &second, &reservation), -EADDRNOTAVAIL);
+    request.freebind = true;
+    assert_int_equal(port_reservation_add(&request, &second, &reservation), 0);
     port_reservation_done(&reservation);
 }
 
