@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <linux/openat2.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -162,6 +163,9 @@ int name_remove_all(int directory, const char *name, uint64_t mount)
     if (!S_ISDIR(st.stx_mode))
         return unlinkat(directory, name, 0) < 0 && errno != ENOENT ? -errno : 0;
     fd = open_beneath(directory, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    /* Without capabilities, even the owner can't empty a read-only directory. */
+    if (fd >= 0 && !(st.stx_mode & S_IWUSR) && st.stx_uid == (uid_t)setfsuid((uid_t)-1))
+        (void)fchmod(fd, st.stx_mode | S_IRWXU);
     r = fd < 0 ? fd : remove_below(fd, mount);
     if (r < 0)
         return r == -EXDEV ? -EBUSY : r;

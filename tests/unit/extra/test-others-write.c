@@ -276,6 +276,8 @@ static void test_read_only_objects(void **state)
     put_time(scene->from_fd, ".", 1, 0);
     save(scene);
     put_directory_of(scene->to_fd, "home", 0555, USER);
+    put_directory_of(scene->to_fd, "home/deleted", 0555, USER);
+    put_file_of(scene->to_fd, "home/deleted/file", "old", 0444, USER);
     put_file_of(scene->to_fd, "state", "old one", 0444, USER);
     put_time(scene->to_fd, ".", 1, 0);
     assert_int_equal(apply(scene, &user, NULL), 0);
