@@ -98,7 +98,8 @@ static const struct option_definition restore_options[] = {
      .completion = COMPLETE_CHOICES,
      .help = "What to do with saved TCP connections",
      .more = "keep: restore them, if the address exists here and the peer still waits. close: the "
-             "workload sees them closed. The default is the choice made at the checkpoint.",
+             "workload sees them closed. The default is the choice made at the checkpoint. A "
+             "container keeps only connections within itself or its group.",
      .example = "snapshotctl restore llama --tcp close"},
     {.name = "device-map",
      .value = "OLD=NEW,...",
