@@ -434,7 +434,9 @@ def test_file_changed_in_volume(case):
     case.checkpoint_and_end(source)
     for changed in (False, True):
         target = case.target(usual(case), "busybox", mounts=mounts)
-        notes = str(case.product.must("restore", "one", "--container-pid", target.pid).json()["notes"])
+        answer = case.product.must("restore", "one", "--container-pid", target.pid).json()
+        case.restored.append(Restored(answer["pid"], answer["container_pid"], target))
+        notes = str(answer["notes"])
         equal(["data-changed" in notes, "file-written-twice" in notes], [changed] * 2, notes)
         (volume / "file").write_text("new")
 
