@@ -54,7 +54,7 @@ static bool print_output_piece(int log)
 
         if (written >= 0)
             done += written;
-        else if (errno == EAGAIN) /* whoever shares the pipe may have made it non-blocking */
+        else if (errno == EAGAIN) /* another process may have made the pipe non-blocking */
             (void)fd_wait(STDOUT_FILENO, POLLOUT, -1);
         else if (errno != EINTR)
             return false;

@@ -18,9 +18,9 @@
 #include "doctor/machine.h"
 #include "doctor/small-file.h"
 
-/* What the child process reports about the driver. */
 enum { DRIVER_TIMEOUT_MSEC = 60 * 1000 };
 
+/* What the child process reports about the driver. */
 struct driver_properties {
     bool opened;
     char description[128];

@@ -76,7 +76,7 @@ def test_restore_fails_at_every_point(setup):
     source.verify_sums()
 
 
-# Whoever takes part is killed
+# Each process of Stasis is killed
 
 
 VICTIMS = [("snapshotctl",), ("stasis-broker",), ("cuda-worker",), ("copier",), ("criu",),

@@ -359,7 +359,6 @@ int memory_hand_over(int *ret_vault, struct gpumem_reply *reply)
     }
     descriptors_hide();
     release_all_objects();
-    /* After all steps that can fail, because only memory_take_back() restores the stacks. */
     *ret_vault = vault;
     return 0;
 }
