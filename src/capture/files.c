@@ -12,7 +12,7 @@
 #include "capture/container.h"
 #include "capture/socket-names.h"
 #include "criu/images/images.h"
-#include "extra/file-times.h"
+#include "extra/file-identity.h"
 #include "extra/kept-files.h"
 #include "extra/written-files.h"
 #include "proc/descriptors.h"
@@ -105,22 +105,22 @@ static int check_container_rights(const struct capture_snapshot *snapshot,
                  : criu_images_check_deleted(snapshot->images, snapshot->stored, threads, error);
 }
 
-static void read_file_times(struct capture *capture, int root, const struct criu_file *files,
-                            size_t count)
+static void read_file_identities(struct capture *capture, int root, const struct criu_file *files,
+                                 size_t count)
 {
     CLEANUP(free_ptr)
     bool *only_mapped = find_only_mapped_for_writing(&capture->source.tree, files, count);
-    const struct file_times_request request = {
+    const struct file_identities_request request = {
         .files = files,
         .only_mapped = only_mapped,
-        .only_written = capture->source.container != NULL,
+        .on_volumes = capture->source.container != NULL,
         .count = count,
         .root = root,
         .is_saved = is_saved,
         .context = capture,
     };
 
-    capture->extra_state.files = file_times_read(&request);
+    capture->extra_state.files = file_identities_read(&request);
     if (!capture->source.container)
         capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
 }
@@ -162,14 +162,13 @@ int capture_save_files(struct capture *capture, struct error *error)
     if (r != 0)
         return r;
     request.files = files;
-    /* Files of a container are restored with it. Its volumes are shared with other containers on
-     * purpose, so only the files that it writes there are compared. */
+    /* Files of a container are restored with it. Only those on its volumes are compared. */
     if (source->container) {
         capture_container_find_used_mounts(source->container, files, request.count);
         r = capture_container_save(capture, files, request.count, error);
     }
     if (r == 0)
-        read_file_times(capture, root, files, request.count);
+        read_file_identities(capture, root, files, request.count);
     if (r == 0)
         r = kept_files_save(&request, error);
     criu_files_free(files, request.count);

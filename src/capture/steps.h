@@ -19,7 +19,7 @@ struct capture_extra_state {
     json_t *remaps;       /* extra/remap.h */
     json_t *attributes;   /* extra/attributes.h */
     json_t *sockets;      /* extra/socket-options.h */
-    json_t *files;        /* extra/file-times.h */
+    json_t *files;        /* extra/file-identity.h */
     json_t *written;      /* extra/written-files.h */
     json_t *rootfs;       /* summary of the changed files of a container */
     json_t *tmpfs;        /* list of its tmpfs mounts */

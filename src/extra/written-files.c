@@ -12,6 +12,7 @@
 #include "basic/clock.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "extra/file-identity.h"
 #include "proc/process.h"
 
 /* The workload is frozen meanwhile, and its directory may be on a slow file server. */
@@ -86,16 +87,9 @@ static int64_t milliseconds_of(const struct timespec *time)
 
 static void add_written_file(struct written_search *search, const char *path, const struct stat *st)
 {
-    CLEANUP(free_ptr) char *modified = NULL;
-
-    if (milliseconds_of(&st->st_mtim) < search->start ||
-        criu_files_find(search->opened, search->opened_count, path))
-        return;
-    modified = text_format("%lld.%09ld", (long long)st->st_mtim.tv_sec, st->st_mtim.tv_nsec);
-    /* A name that isn't valid UTF-8 gives no entry. */
-    (void)json_array_append_new(search->list,
-                                json_pack("{ss sI ss}", "path", path, "size",
-                                          (json_int_t)st->st_size, "modified", modified));
+    if (milliseconds_of(&st->st_mtim) >= search->start &&
+        !criu_files_find(search->opened, search->opened_count, path))
+        (void)json_array_append_new(search->list, file_identity_new(path, st));
 }
 
 /* Searches an open directory, which it closes, and the directories in it if `levels` is 2. */

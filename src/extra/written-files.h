@@ -16,8 +16,8 @@
 #include "proc/tree.h"
 
 /* Lists the files while the processes are stopped. `opened`: from criu_images_files(); these are
- * omitted, because file_times_read() judges them. The number of files and the time are limited. The
- * list has the form of file_times_read(), and file_times_check() compares it. The caller releases
- * it. */
+ * omitted, because file_identities_read() judges them. The number of files and the time are
+ * limited. The list has the form of file_identities_read(), and file_identities_check() compares
+ * it. The caller releases it. */
 json_t *written_files_read(const struct process_tree *tree, const struct criu_file *opened,
                            size_t opened_count);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
@@ -19,6 +20,7 @@
 #include "criu/images/images.h"
 #include "extra/remap.h"
 #include "proc/descriptors.h"
+#include "proc/maps.h"
 #include "proc/process.h"
 #include "restore/steps.h"
 #include "restore/workload.h"
@@ -36,6 +38,7 @@ struct written_file {
 struct written_files {
     struct written_file *files; /* sorted by identity */
     size_t count;
+    bool may_be_mapped; /* one is also open for reading, as mmap(2) requires */
 };
 
 static void written_files_done(struct written_files *written)
@@ -80,6 +83,21 @@ static bool identify_regular_file(int directory, const char *path, struct statx 
            S_ISREG(ret->stx_mode);
 }
 
+/* Only the manifest says which files were mapped for writing without being open. */
+static void mark_mapped_files(const struct restore *restore, struct criu_file *files, size_t count)
+{
+    const json_t *list = json_object_get(snapshot_manifest(restore->snapshot), "opened");
+
+    for (size_t i = 0; count > 0 && i < json_array_size(list); i++) {
+        const json_t *entry = json_array_get(list, i);
+        const char *path = json_string_value(json_object_get(entry, "path"));
+        const struct criu_file *file = path ? criu_files_find(files, count, path) : NULL;
+
+        if (file && json_is_true(json_object_get(entry, "mapped")))
+            files[file - files].written = true;
+    }
+}
+
 static int list_written_files(const struct restore *restore,
                               const struct restore_present_files *present,
                               struct written_files *written, struct error *error)
@@ -90,6 +108,7 @@ static int list_written_files(const struct restore *restore,
 
     if (r < 0)
         return r;
+    mark_mapped_files(restore, files, count);
     for (size_t i = 0; r == 0 && i < count; i++) {
         struct written_file file = {0};
         CLEANUP(close_fd) int fd = -1;
@@ -102,6 +121,7 @@ static int list_written_files(const struct restore *restore,
         if (r == 0) {
             file.name = text_copy(files[i].name);
             file.appended = files[i].appended;
+            written->may_be_mapped |= files[i].read;
             written->files[written->count++] = file;
         }
     }
@@ -154,6 +174,27 @@ static const struct written_file *find_shared_file(pid_t pid, const struct writt
     return found;
 }
 
+/* The same for mappings, whose descriptors a process may have closed. */
+static const struct written_file *find_shared_mapping(pid_t pid,
+                                                      const struct written_files *written)
+{
+    CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
+    const struct written_file *found = NULL;
+
+    (void)mapping_table_read(pid, &table, NULL);
+    for (size_t i = 0; !found && i < table.count; i++) {
+        const struct mapping *mapping = &table.mappings[i];
+        const struct written_file mapped = {.identity = {.stx_ino = mapping->inode,
+                                                         .stx_dev_major = major(mapping->device),
+                                                         .stx_dev_minor = minor(mapping->device)}};
+
+        if (mapping->shared && mapping->writable)
+            found =
+                bsearch(&mapped, written->files, written->count, sizeof mapped, compare_identities);
+    }
+    return found;
+}
+
 /* Describes a process by its workload, which it or one of its ancestors has started. */
 static char *describe_writer(const char *state, pid_t pid)
 {
@@ -196,8 +237,11 @@ int restore_check_writers(const struct restore *restore,
     if (r < 0)
         return r;
     /* The newest processes come first, because a copy is usually one of them. */
-    while (!shared && count > 0 && clock_now_usec() < deadline)
+    while (!shared && count > 0 && clock_now_usec() < deadline) {
         shared = find_shared_file(pids[--count], &written);
+        if (!shared && written.may_be_mapped)
+            shared = find_shared_mapping(pids[count], &written);
+    }
     if (shared) {
         CLEANUP(free_ptr)
         char *writer = describe_writer(restore->options->state, pids[count]);

@@ -11,7 +11,20 @@
 #include "basic/fault.h"
 #include "basic/text.h"
 #include "copy/helper.h"
+#include "extra/file-identity.h"
 #include "extra/socket-links.h"
+
+int restore_compare_files(const struct restore *restore, int root, bool append_output,
+                          struct error *error)
+{
+    const json_t *files = json_object_get(snapshot_manifest(restore->snapshot), "opened");
+    CLEANUP(free_ptr) char *note = NULL;
+    int r = file_identities_check(files, root, append_output, &note, error);
+
+    if (note)
+        reporter_note(restore->options->reporter, note);
+    return r;
+}
 
 static int restore_archive(struct restore *restore, const char *name, int root,
                            const struct rootfs_apply_options *options, bool contents,

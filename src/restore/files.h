@@ -16,3 +16,8 @@ void restore_remove_files(const struct restore *restore, int root);
  * `namespace_pid` is a process with their view of the file system; 0 means ours. */
 int restore_link_sockets(const struct restore *restore, pid_t namespace_pid,
                          const struct credentials *creator, struct error *error);
+
+/* Checks that the files which the processes had open below `root` have not changed
+ * (extra/file-identity.h). "file-changed", "output-changed". */
+int restore_compare_files(const struct restore *restore, int root, bool append_output,
+                          struct error *error);

@@ -13,7 +13,7 @@
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "criu/images/sizes.h"
-#include "extra/file-times.h"
+#include "extra/file-identity.h"
 #include "extra/remap.h"
 #include "restore/files.h"
 #include "restore/rehearsal.h"
@@ -29,20 +29,20 @@ static enum workload_mode choose_mode(const struct restore_request *request,
     return request->pids == RESTORE_PIDS_SAME ? WORKLOAD_HOST_PIDS : plan->captured_mode;
 }
 
-/* The workload will have a /dev/shm of its own, which does not exist yet. */
-static bool is_outside_shm(const char *path, const void *context)
+/* A /dev/shm of the workload's own does not exist yet. */
+static bool is_file_of_machine(const char *path, const void *context)
 {
-    (void)context;
-    return !text_starts_with(path, "/dev/shm/");
+    const struct workload_restore *restore = context;
+
+    return restore->mode != WORKLOAD_OWN_PIDS || !restore->common.plan.private_shm ||
+           !text_starts_with(path, "/dev/shm/");
 }
 
 /* A rehearsal has copies of the files, so the locks of its source don't matter. */
 static int check_locks(const struct workload_restore *restore, struct error *error)
 {
     CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    bool private_shm = restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
-    const struct restore_present_files present = {.root = root,
-                                                  .includes = private_shm ? is_outside_shm : NULL};
+    const struct restore_present_files present = {root, is_file_of_machine, restore};
 
     return restore->request->rehearsal ? 0 : restore_check_locks(&restore->common, &present, error);
 }
@@ -50,9 +50,7 @@ static int check_locks(const struct workload_restore *restore, struct error *err
 static int report_other_writers(const struct workload_restore *restore, int root,
                                 struct error *error)
 {
-    bool private_shm = restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
-    const struct restore_present_files present = {.root = root,
-                                                  .includes = private_shm ? is_outside_shm : NULL};
+    const struct restore_present_files present = {root, is_file_of_machine, restore};
 
     return restore_check_writers(&restore->common, &present, error);
 }
@@ -60,11 +58,10 @@ static int report_other_writers(const struct workload_restore *restore, int root
 static int check_open_files(const struct workload_restore *restore, struct error *error)
 {
     CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const json_t *files = json_object_get(snapshot_manifest(restore->common.snapshot), "opened");
 
     if (restore->request->any_files)
         return 0;
-    return file_times_check(files, root, restore->request->append_output, error);
+    return restore_compare_files(&restore->common, root, restore->request->append_output, error);
 }
 
 /* Databases close their files while they are idle, so check_open_files() can't see that newer data
@@ -73,9 +70,11 @@ static void report_changed_data(const struct workload_restore *restore)
 {
     CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
     const json_t *files = json_object_get(snapshot_manifest(restore->common.snapshot), "written");
+    CLEANUP(free_ptr) char *unused = NULL;
     struct error change = ERROR_INIT;
 
-    if (!restore->request->any_files && file_times_check(files, root, false, &change) < 0) {
+    if (!restore->request->any_files &&
+        file_identities_check(files, root, false, &unused, &change) < 0) {
         CLEANUP(free_ptr)
         char *note = text_format("%s; a database would continue with older data and damage it "
                                  "[data-changed]",
@@ -91,10 +90,10 @@ static void report_changed_data(const struct workload_restore *restore)
 static int accept_changed_files(const struct workload_restore *restore, int root,
                                 struct error *error)
 {
-    bool private_shm = restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
     const struct criu_sizes_request request = {.images = restore->common.images,
                                                .root = root,
-                                               .is_present = private_shm ? is_outside_shm : NULL,
+                                               .is_present = is_file_of_machine,
+                                               .context = restore,
                                                .any_size = restore->request->any_files,
                                                .append_output = restore->request->append_output};
 

@@ -427,18 +427,23 @@ def test_connections_closed(case):
 
 def test_file_changed_in_volume(case):
     volume = case.volume()
-    (volume / "file").write_text("old")
+    for name in ("written", "read"):
+        (volume / name).write_text("old")
     mounts = [(volume, "/data")]
-    source, _ = start(case, usual(case), "busybox", ["sh", "-c", "exec 3<>/data/file; echo ready; sleep 1000"],
-                      mounts=mounts)
+    source, _ = start(case, usual(case), "busybox",
+                      ["sh", "-c", "exec 3<>/data/written 4</data/read; echo ready; sleep 1000"], mounts=mounts)
     case.checkpoint_and_end(source)
     for changed in (False, True):
         target = case.target(usual(case), "busybox", mounts=mounts)
         answer = case.product.must("restore", "one", "--container-pid", target.pid).json()
         case.restored.append(Restored(answer["pid"], answer["container_pid"], target))
         notes = str(answer["notes"])
-        equal(["data-changed" in notes, "file-written-twice" in notes], [changed] * 2, notes)
-        (volume / "file").write_text("new")
+        equal(["file-differs" in notes, "file-written-twice" in notes], [changed] * 2, notes)
+        (volume / "read").write_text("new")
+    (volume / "written").write_text("new")
+    target = case.target(usual(case), "busybox", mounts=mounts)
+    case.product.refused("file-changed", "restore", "one", "--container-pid", target.pid)
+    case.restore(target, "one", "--any-files")
 
 
 def test_personalities(case):

@@ -146,6 +146,19 @@ def file_kinds(directory):
             HELD.append(descriptor)
 
 
+def file_only_mapped(directory):
+    file_kinds(directory)
+    for descriptor in HELD[-4:-1]:
+        os.close(descriptor)
+
+
+def file_sizes(directory):
+    """A snapshot has digests of small files only."""
+    for name, size in (("small", 4096), ("large", 5 << 20), (os.fsdecode(b"caf\xe9"), 4096)):
+        HELD.append(os.open(f"{directory}/{name}", os.O_RDWR | os.O_CREAT))
+        os.ftruncate(HELD[-1], size)
+
+
 def file_journal(directory):
     """Data that is only appended to, as redis does it."""
     HELD.append(os.open(directory + "/appendonly.aof", os.O_WRONLY | os.O_CREAT | os.O_APPEND))

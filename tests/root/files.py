@@ -122,7 +122,7 @@ def written(case, name, refused):
     snapshot = case.product.checkpoint("w")
     expect_gone(source)
     path = pathlib.Path(case.files) / name
-    before = path.stat()
+    before, contents = path.stat(), path.read_bytes()
     with open(path, "ab" if name == "log" else "r+b") as file:
         file.write(b"newer")
     restore = ["restore", snapshot["id"], "--detach"]
@@ -134,8 +134,28 @@ def written(case, name, refused):
         copy = case.product.restore(snapshot["id"], "--any-files")
         copy.expect(1)
         case.product.stop(copy)
+        path.write_bytes(contents)
         os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))  # a copy was put back
     case.product.restore(snapshot["id"]).expect(1)
+
+
+def same_size_and_time(case, name, replaced, code):
+    """Tools such as `cp -p` set the time, and reproducible builds give all files the same one."""
+    case.start()
+    snapshot = case.product.checkpoint("w")
+    path = pathlib.Path(case.files, name)
+    before = path.stat()
+    if replaced:
+        path.unlink()
+    path.write_bytes(bytes(before.st_size - 1) + (b"x" if code else b"\0"))
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+    done = case.product.start("restore", snapshot["id"], "--detach")
+    equal(done.returncode, 3 if code == "file-changed" else 0, done.stderr)
+    equal(code in done.stderr if code else "note:" not in done.stderr, True, done.stderr)
+
+
+def name_in_latin_1(case):
+    same_size_and_time(case, os.fsdecode(b"caf\xe9"), False, "file-changed")
 
 
 def written_twice(case, name=None):
@@ -356,6 +376,13 @@ ROWS = [
     ("file_kinds", written, "log", False),
     ("file_kinds", written, "state", False),
     ("file_kinds", written_twice, "data"),
+    ("file_sizes", same_size_and_time, "small", False, "file-changed"),
+    ("file_sizes", same_size_and_time, "small", True, "file-changed"),
+    ("file_sizes", same_size_and_time, "small", True, None),
+    ("file_sizes", same_size_and_time, "large", False, "file-differs"),
+    ("file_sizes", same_size_and_time, "large", True, "file-differs"),
+    ("file_sizes", name_in_latin_1),
+    ("file_only_mapped", written_twice, "state"),
     ("file_log", written_twice),
     ("file_journal", written, "appendonly.aof", True),
     ("file_journal", written_twice, "appendonly.aof"),

@@ -55,6 +55,8 @@ static bool file_describe(const Criu__FileEntry *entry, struct criu_file *ret)
         *ret = (struct criu_file){.name = text_copy(entry->regular->name),
                                   .written = (entry->regular->flags & O_ACCMODE) != O_RDONLY,
                                   .opened = !(entry->regular->flags & O_PATH),
+                                  .read = !(entry->regular->flags & (O_PATH | O_WRONLY)),
+                                  .has_build_id = entry->regular->n_build_id > 0,
                                   .appended = (entry->regular->flags & O_ACCMODE) == O_WRONLY &&
                                               entry->regular->flags & O_APPEND &&
                                               has_log_name(entry->regular->name),
@@ -100,6 +102,8 @@ static size_t merge_equal_names(struct criu_file *files, size_t count)
         if (kept > 0 && text_equal(files[kept - 1].name, files[i].name)) {
             files[kept - 1].written |= files[i].written;
             files[kept - 1].opened |= files[i].opened;
+            files[kept - 1].read |= files[i].read;
+            files[kept - 1].has_build_id |= files[i].has_build_id;
             files[kept - 1].socket &= files[i].socket;
             files[kept - 1].appended |= files[i].appended;
             files[kept - 1].output &= files[i].output;

@@ -20,8 +20,10 @@ void criu_names_free(char **names);
 /* A file or unix socket that processes have open, have mapped, or use as a directory. */
 struct criu_file {
     char *name;
-    bool written; /* opened for writing, or mapped so */
-    bool opened;  /* not by O_PATH alone, which does not need the right to read it */
+    bool written;      /* opened for writing; CRIU does not set it for mappings */
+    bool opened;       /* not by O_PATH alone, which does not need the right to read it */
+    bool read;         /* opened for reading, or mapped */
+    bool has_build_id; /* a program or library; CRIU compares its build id at a restore */
     bool socket;
     bool appended; /* a log, to which a process can only append */
     bool output;   /* processes only write to it, and were at its end, as with `command > FILE` */

@@ -23,7 +23,6 @@
 #include "criu/images/images.h"
 #include "criu/images/sizes.h"
 #include "criu/images/volumes.h"
-#include "extra/file-times.h"
 #include "extra/remap.h"
 #include "image/bulk.h"
 #include "proc/namespaces.h"
@@ -384,21 +383,16 @@ static int accept_changed_files(const struct container_restore *restore, struct 
     return criu_images_accept_sizes(&request, error);
 }
 
-/* Replicas often share files of a volume on purpose, so these are notes and not errors. */
-static int report_shared_files(const struct container_restore *restore, struct error *error)
+static int check_volume_files(const struct container_restore *restore, struct error *error)
 {
-    const json_t *files = json_object_get(snapshot_manifest(restore->common.snapshot), "opened");
     const struct restore_present_files present = {restore->target.root, is_on_volume,
                                                   &restore->target};
-    CLEANUP(error_done) struct error change = ERROR_INIT;
+    int r = 0;
 
-    if (!restore->request->any_files &&
-        file_times_check(files, present.root, restore->request->append_output, &change) < 0) {
-        CLEANUP(free_ptr) char *note = text_format("%s [data-changed]", change.message);
-
-        reporter_note(restore->common.options->reporter, note);
-    }
-    return restore_check_writers(&restore->common, &present, error);
+    if (!restore->request->any_files)
+        r = restore_compare_files(&restore->common, present.root, restore->request->append_output,
+                                  error);
+    return r < 0 ? r : restore_check_writers(&restore->common, &present, error);
 }
 
 static int follow_volumes(const struct container_restore *restore, struct error *error)
@@ -437,7 +431,7 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
     if (r == 0)
         r = follow_volumes(restore, error);
     if (r == 0 && !restore->request->rehearsal)
-        r = report_shared_files(restore, error);
+        r = check_volume_files(restore, error);
     if (r == 0)
         r = accept_changed_files(restore, error);
     if (r < 0)
