@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ends the protection of TCP connections when both ends exist (proc/reset-filter.h). */
+/* Frees the addresses of TCP connections, and ends their protection when both ends exist
+ * (proc/reset-filter.h). */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -8,6 +9,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
+#include "criu/sockets/orphans.h"
 #include "proc/descriptors.h"
 #include "proc/reset-filter.h"
 #include "proc/tree.h"
@@ -25,6 +27,12 @@ static bool has_connections(int images)
             return true;
     }
     return false;
+}
+
+void restore_abort_orphaned_connections(const struct restore *restore)
+{
+    if (has_connections(restore->images))
+        orphaned_connections_abort(restore->images);
 }
 
 static int accept_resets_of_process(pid_t pid, struct error *error)

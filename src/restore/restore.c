@@ -381,6 +381,8 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
     r = restore_prepare_images(common, -1, error);
     if (r < 0)
         return r;
+    if (!restore->request->own_network && !restore->request->rehearsal)
+        restore_abort_orphaned_connections(common);
     r = restore_open_gpus(common, error);
     if (r < 0)
         return r;

@@ -198,3 +198,6 @@ void restore_keep_logs(const struct restore *restore, struct error *error);
  * "snapshot-manifest". */
 int restore_plan_read(const json_t *manifest, struct restore_plan *ret_plan, struct error *error);
 void restore_plan_done(struct restore_plan *plan);
+
+/* Frees the addresses of saved connections in this network namespace (criu/sockets/orphans.h). */
+void restore_abort_orphaned_connections(const struct restore *restore);

@@ -57,6 +57,15 @@ def kept(case):
         expect_gone(copy)
 
 
+def restored_again(case):
+    case.start()
+    snapshot = case.product.checkpoint("w")
+    for _ in range(3):
+        copy = case.product.restore(snapshot["id"], "--name", "w")
+        copy.expect(1)
+        case.product.stop(copy)
+
+
 def reported(case, code):
     """The checkpoint works, and says what is missing."""
     source = case.start()
@@ -188,6 +197,7 @@ ROWS = [
     ("many_groups", refused, "too-many-groups"),
     ("open_shared_memory", kept),
     ("waiting_client", skipped_on_request),
+    ("closed_peer", restored_again),
     ("closed_sender", reported, "unread-lost"),
     ("file_of_ended_child", kept),
     ("foreign_address", kept),

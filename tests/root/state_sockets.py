@@ -190,6 +190,16 @@ def closed_sender(_):
         sender.send(bytes(1 << 24), socket.MSG_DONTWAIT)
 
 
+def closed_peer(_):
+    """The end of each copy leaves a connection without a process."""
+    server = socket.create_server(("127.0.0.1", 0))
+    with socket.create_connection(server.getsockname()) as sender:
+        receiver, _ = server.accept()
+        sender.send(b"bye")
+    receiver.recv(3)
+    return lambda: receiver.recv(1)
+
+
 def foreign_address(_):
     for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
         KEPT.append(socket.socket(type=kind))
