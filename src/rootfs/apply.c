@@ -10,6 +10,7 @@
 
 #include "basic/array.h"
 #include "basic/text.h"
+#include "rootfs/ids.h"
 #include "rootfs/impersonation.h"
 #include "rootfs/path.h"
 #include "rootfs/reader.h"
@@ -134,11 +135,32 @@ static int check_lost_file(struct apply *apply, const struct rootfs_entry *entry
                      entry->path, entry->user);
 }
 
+static void count_difference(struct rootfs_summary *summary, const struct rootfs_entry *entry)
+{
+    if (summary->skipped++ == 0)
+        (void)snprintf(summary->first_skipped, sizeof summary->first_skipped, "/%s", entry->path);
+}
+
+/* Only a member of a group may give a file to it or set its setgid bit, and only the owner of a
+ * file may set its time. */
+static void count_incomplete_entry(struct apply *apply, const struct rootfs_entry *entry)
+{
+    int directory = rootfs_target_parent(&apply->target, entry->path);
+    struct statx st;
+
+    if ((entry->kind != ENTRY_FILE && entry->kind != ENTRY_DIRECTORY) || !*entry->path ||
+        directory < 0 || name_stat(directory, path_name(entry->path), &st) < 0)
+        return;
+    if (id_as_inside(&apply->target.ids->groups, st.stx_gid) != entry->group ||
+        (st.stx_mode ^ entry->mode) & S_ISGID ||
+        (entry->kind == ENTRY_FILE && st.stx_mtime.tv_sec != entry->mtime.tv_sec))
+        count_difference(&apply->contents.summary, entry);
+}
+
 /* Runtimes and their hooks write the same files in each container, such as the links to NVIDIA's
  * libraries. So a file of another user counts only if it is missing, or has another size. */
 static void count_skipped_entry(struct apply *apply, const struct rootfs_entry *entry)
 {
-    struct rootfs_summary *summary = &apply->contents.summary;
     int directory = rootfs_target_parent(&apply->target, entry->path);
     struct statx st;
     bool exists = directory >= 0 && name_stat(directory, path_name(entry->path), &st) == 0;
@@ -147,9 +169,8 @@ static void count_skipped_entry(struct apply *apply, const struct rootfs_entry *
     if (exists && entry->kind == ENTRY_FILE)
         differs =
             entry->user == apply->target.creator->users[1] || st.stx_size != (uint64_t)entry->size;
-    if (differs && entry->kind != ENTRY_MOUNT_POINT && entry->kind != ENTRY_DIRECTORY &&
-        summary->skipped++ == 0)
-        (void)snprintf(summary->first_skipped, sizeof summary->first_skipped, "/%s", entry->path);
+    if (differs && entry->kind != ENTRY_MOUNT_POINT && entry->kind != ENTRY_DIRECTORY)
+        count_difference(&apply->contents.summary, entry);
 }
 
 /* For an unprivileged user, only changes that this user could have made are applied. Everything
@@ -169,6 +190,8 @@ static int apply_as_unprivileged(struct apply *apply, const struct rootfs_entry 
     error_done(&problem);
     if (r < 0)
         count_skipped_entry(apply, entry);
+    else
+        count_incomplete_entry(apply, entry);
     return r < 0 ? check_lost_file(apply, entry, error) : 0;
 }
 

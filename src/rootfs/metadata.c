@@ -42,7 +42,7 @@ static bool entry_has_attribute(const struct rootfs_entry *entry, const char *wa
  * made this change in the saved container either. */
 static bool is_beyond_rights(const struct rootfs_target *target, int number)
 {
-    return number == EPERM && creator_is_unprivileged(target->creator);
+    return (number == EPERM || number == EACCES) && creator_is_unprivileged(target->creator);
 }
 
 /* A new file may have inherited an ACL from its directory, and an old directory may have any
@@ -99,6 +99,15 @@ static int set_attributes(struct rootfs_target *target, const char *object,
             r = set_attribute(target, object, entry, name, value, length, error);
     }
     return r;
+}
+
+int object_set_user_attributes(struct rootfs_target *target, int fd,
+                               const struct rootfs_entry *entry, struct error *error)
+{
+    char object[OBJECT_LENGTH];
+
+    object_path(object, fd);
+    return set_attributes(target, object, entry, true, error);
 }
 
 /* An unprivileged user can't give a file to a foreign group. The file then keeps the user's group.

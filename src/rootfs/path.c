@@ -125,9 +125,11 @@ int name_open_file(int directory, const char *name)
 
 int name_stat(int directory, const char *name, struct statx *ret)
 {
-    const int flags = AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT;
+    const int flags = AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_EMPTY_PATH;
 
-    if (statx(directory, name, flags, STATX_BASIC_STATS | STATX_MNT_ID, ret) < 0)
+    /* Looking up "." would need the permission to search the directory. */
+    if (statx(directory, text_equal(name, ".") ? "" : name, flags, STATX_BASIC_STATS | STATX_MNT_ID,
+              ret) < 0)
         return -errno;
     /* Without mount ids (before Linux 5.8), a volume could not be distinguished from a
      * directory. */

@@ -374,10 +374,12 @@ static int overwrite_file(struct rootfs_target *target, const struct location *l
     if (ftruncate(fd, 0) < 0)
         return rootfs_apply_error(error, errno, entry->path);
     r = write_contents(target, entry, reader, fd, error);
+    if (r < 0)
+        return r;
     /* Without capabilities, only the owner may set mode and times. */
-    return r == 0 && st.st_uid == (uid_t)setfsuid((uid_t)-1)
+    return st.st_uid == (uid_t)setfsuid((uid_t)-1)
                ? object_set_metadata(target, fd, entry, error)
-               : r;
+               : object_set_user_attributes(target, fd, entry, error);
 }
 
 /* Creates a file, or takes the one that rootfs_target_load_large_files() has made. */
@@ -514,7 +516,7 @@ static int update_directory(struct rootfs_target *target, const struct location 
     if (st.stx_ino != location->st.stx_ino || st.stx_mnt_id != location->st.stx_mnt_id)
         return rootfs_apply_error(error, EBUSY, entry->path); /* a process has replaced it */
     if (creator_is_unprivileged(target->creator) && st.stx_uid != (uid_t)setfsuid((uid_t)-1))
-        return 0;
+        return object_set_user_attributes(target, fd, entry, error);
     return object_set_metadata(target, fd, entry, error);
 }
 

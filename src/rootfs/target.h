@@ -86,6 +86,10 @@ bool rootfs_entry_replaces_file(struct rootfs_target *target, const struct rootf
 int object_set_metadata(struct rootfs_target *target, int fd, const struct rootfs_entry *entry,
                         struct error *error);
 
+/* Sets only the attributes "user.*", which needs write permission and no ownership. */
+int object_set_user_attributes(struct rootfs_target *target, int fd,
+                               const struct rootfs_entry *entry, struct error *error);
+
 /* Changes the mode of a directory (metadata.c). Returns 0 or a negative errno. */
 int rootfs_target_set_directory_mode(struct rootfs_target *target, const char *path, mode_t mode);
 

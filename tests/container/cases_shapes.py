@@ -446,6 +446,15 @@ def test_file_changed_in_volume(case):
     case.restore(target, "one", "--any-files")
 
 
+def test_closed_directory_in_tmpfs(case):
+    script = "mkdir -p /dev/shm/a/b; chmod 0 /dev/shm/a; echo ready; sleep 1000"
+    source, _ = start(case, usual(case), "busybox", ["sh", "-c", script], user="1000:1000")
+    case.checkpoint_and_end(source)
+    copy = case.restore(case.target(usual(case), "busybox", user="1000:1000"), "one")
+    closed = f"/proc/{copy.pid}/root/dev/shm/a"
+    equal((os.stat(closed).st_mode & 0o777, os.listdir(closed)), (0, ["b"]))
+
+
 def test_personalities(case):
     """The first process of a container counts like any other."""
     script = "setarch -R sh -c 'echo ready; exec sleep 1000'; true"

@@ -43,6 +43,19 @@ static int open_archive(const struct container_restore *restore, const char *nam
     return fd >= 0 ? fd : error_set(error, "snapshot-read", fd, "Can't open %s", name);
 }
 
+static void report_skipped_files(const struct container_restore *restore, const char *mount_point,
+                                 const struct rootfs_summary *summary)
+{
+    CLEANUP(free_ptr) char *note = NULL;
+
+    if (summary->skipped == 0)
+        return;
+    note = text_format("changes of files that the target's user may not make were left out: %llu, "
+                       "such as %s%s [rootfs-skipped]",
+                       (unsigned long long)summary->skipped, mount_point, summary->first_skipped);
+    reporter_note(restore->common.options->reporter, note);
+}
+
 int target_apply_rootfs(const struct container_restore *restore, struct error *error)
 {
     const json_t *rootfs = json_object_get(restore->common.plan.container, "rootfs");
@@ -57,14 +70,8 @@ int target_apply_rootfs(const struct container_restore *restore, struct error *e
     if (r < 0)
         return r;
     r = rootfs_apply(archive, restore->target.root, &options, &summary, error);
-    if (r == 0 && summary.skipped > 0) {
-        CLEANUP(free_ptr)
-        char *note = text_format("changed files that the target's user may not write were left "
-                                 "out: %llu, such as %s [rootfs-skipped]",
-                                 (unsigned long long)summary.skipped, summary.first_skipped);
-
-        reporter_note(restore->common.options->reporter, note);
-    }
+    if (r == 0)
+        report_skipped_files(restore, "", &summary);
     return r;
 }
 
@@ -203,6 +210,7 @@ static int fill_tmpfs(const struct container_restore *restore, const json_t *ent
     CLEANUP(close_fd)
     int archive = open_archive(restore, json_member_text(entry, "archive"), error);
     CLEANUP(close_fd) int directory = openat(mount, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct rootfs_summary summary;
     int r = archive < 0 ? archive : 0;
 
     if (r == 0 && directory < 0)
@@ -212,7 +220,9 @@ static int fill_tmpfs(const struct container_restore *restore, const json_t *ent
     if (r == 0 && own && !credentials_have(options.creator, CAP_DAC_OVERRIDE))
         r = copy_own_tmpfs(restore, own, directory, error);
     if (r == 0)
-        r = tree_apply(archive, directory, &options, NULL, error);
+        r = tree_apply(archive, directory, &options, &summary, error);
+    if (r == 0)
+        report_skipped_files(restore, json_member_text(entry, "point"), &summary);
     return r < 0 ? error_wrap(error, r, "Can't restore the tmpfs on %s",
                               json_member_text(entry, "point"))
                  : 0;
