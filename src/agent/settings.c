@@ -97,7 +97,7 @@ static const struct setting_key keys[] = {
     {"criu.lazyPages", SETTING_OTHER, 0, NULL},
     {"criu.libDir", SETTING_OTHER, 0, NULL},
     {"criu.allowUprobes", SETTING_OTHER, 0, NULL},
-    {"criu.skipInFlight", SETTING_OTHER, 0, NULL},
+    {"criu.skipInFlight", SETTING_FLAG, AT(skip_in_flight), NULL},
 };
 
 /* In ChReK's file the section `criu` is a part of `checkpoint`. */

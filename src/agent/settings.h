@@ -32,6 +32,7 @@ struct agent_settings {
     char **exclusions;                            /* NULL-terminated: rootfs/rootfs.h */
     char **more_exclusions, **overlay_exclusions; /* used only while the file is read */
     enum tcp_policy tcp;
+    bool skip_in_flight; /* omit TCP connections that the workload does not accept in time */
     enum compression compression;
     uint64_t ghost_limit; /* most bytes of a deleted file that is still open */
     unsigned checkpoint_timeout_sec, restore_timeout_sec;

@@ -182,6 +182,6 @@ def tcp_backlog():
     return server, socket.create_connection(server.getsockname())
 
 
-@case(dump="works", options=["skip-in-flight"], criu=["--skip-in-flight"])
+@case("tcp-backlog", level="warn", dump="works", options=["skip-in-flight"], criu=["--skip-in-flight"])
 def tcp_backlog_skipped():
     return tcp_backlog()

@@ -140,13 +140,19 @@ struct capture_request operation_capture_request(struct operation *operation, js
 static int capture_container(struct operation *operation, struct error *error)
 {
     json_t *facts = container_facts(&operation->container);
-    const struct capture_request request = operation_capture_request(operation, facts);
+    struct capture_request request = operation_capture_request(operation, facts);
     struct capture_result result = {0};
     int r;
 
     /* The agent's pod has another host name than its node. */
     (void)json_object_set_new(facts, "node", json_string(operation->settings->node));
     r = capture_run(&request, &result, error);
+    /* A waiting client may be a part of the workload, so this is the last resort. */
+    if (error_is(error, "tcp-backlog") && operation->settings->skip_in_flight && !request.group) {
+        error_done(error);
+        request.skip_in_flight = true;
+        r = capture_run(&request, &result, error);
+    }
     json_decref(facts);
     if (r < 0)
         return r;

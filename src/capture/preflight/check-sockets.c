@@ -212,10 +212,11 @@ static void check_tcp(struct inspection *inspection, const struct inspected_inod
         return;
     }
     /* For a listener, this is the number of connections that wait for accept(2). */
-    if (entry->receive_queue == 0 || inspection->request->skip_in_flight)
+    if (entry->receive_queue == 0)
         return;
     local = socket_local_text(entry);
-    finding_add(inspection, "tcp-backlog", PREFLIGHT_REFUSE,
+    finding_add(inspection, "tcp-backlog",
+                inspection->request->skip_in_flight ? PREFLIGHT_WARN : PREFLIGHT_REFUSE,
                 socket_owner_process(inspection, found), NULL,
                 "descriptor %d listens on %s, where %u connections wait to be accepted",
                 socket_descriptor(inspection, found)->fd, local, entry->receive_queue);
