@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/capability.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 
@@ -13,12 +14,15 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
+#include "proc/credentials.h"
 #include "proc/parse.h"
 
 /* What CRIU 4.2 needs in a process, found by experiment (tests/root/preflight.py), with a
  * reserve. */
 enum {
     DESCRIPTORS_NEEDED = 4,
+    NUMBERS_NEEDED = 40, /* above the highest descriptor, in a restore */
+    NUMBERS_STEP = 128,  /* it rounds its limit down to a multiple of this */
     MAPPINGS_NEEDED = 16,
     BYTES_NEEDED = 2 << 20,
     BYTES_PER_PAGE = 16, /* for the largest private mapping: a list of its pages */
@@ -54,6 +58,35 @@ static void check_descriptor_limit(struct inspection *inspection, const struct i
         inspection, "limit-descriptors", PREFLIGHT_REFUSE, inspected->process,
         text_format("prlimit --pid %d --nofile=%" PRIu64 ":", (int)pid, limit + DESCRIPTORS_NEEDED),
         "it has %" PRIu64 " of at most %" PRIu64 " descriptors open", below, limit);
+}
+
+/* The limit of open files that CRIU will have in a restore with the rights of this process. */
+static uint64_t restore_descriptor_limit(void)
+{
+    CLEANUP(credentials_done) struct credentials own = CREDENTIALS_INIT;
+    CLEANUP(close_fd) int self = open("/proc/self", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(free_ptr) char *text = NULL;
+    struct rlimit limit;
+
+    if (credentials_read_at(self, getpid(), &own, NULL) == 0 &&
+        credentials_have(&own, CAP_SYS_RESOURCE) &&
+        file_read(AT_FDCWD, "/proc/sys/fs/nr_open", 64, &text, NULL) == 0)
+        return parse_leading_number(text);
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_max : UINT64_MAX;
+}
+
+static void check_highest_descriptor(struct inspection *inspection,
+                                     const struct inspected *inspected, uint64_t limit)
+{
+    const struct descriptor_table *table = &inspected->descriptors;
+    int highest = table->count ? table->descriptors[table->count - 1].fd : 0;
+
+    if ((uint64_t)highest + NUMBERS_NEEDED > limit / NUMBERS_STEP * NUMBERS_STEP)
+        finding_add(inspection, "descriptor-too-high",
+                    inspection->request->leave_running ? PREFLIGHT_WARN : PREFLIGHT_REFUSE,
+                    inspected->process, NULL,
+                    "it has descriptor %d open, and a restore here has a limit of %" PRIu64,
+                    highest, limit);
 }
 
 /* CRIU allocates a list of all pages of the largest mapping. */
@@ -106,7 +139,10 @@ static void check_mapping_limit(struct inspection *inspection, const struct insp
 
 void check_limits(struct inspection *inspection)
 {
+    const uint64_t descriptors = restore_descriptor_limit();
+
     for (size_t i = 0; i < inspection->count; i++) {
+        check_highest_descriptor(inspection, &inspection->processes[i], descriptors);
         check_descriptor_limit(inspection, &inspection->processes[i]);
         check_memory_limit(inspection, &inspection->processes[i]);
         check_mapping_limit(inspection, &inspection->processes[i]);
