@@ -55,6 +55,7 @@ static int run_preflight(struct capture *capture, struct preflight_report *ret_r
         .private_shm = source->container || capture_source_has_private_shm(source),
         .contained = source->container != NULL,
         .container_mounts = source->container ? &source->container->view.mounts : NULL,
+        .container_files = source->container ? &source->container->no_upper : NULL,
         .container_removed = request->container_removed,
         .container_restarted = request->container_restarted,
         .service = request->service,

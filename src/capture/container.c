@@ -126,7 +126,9 @@ int capture_container_find(const struct capture_request *request, struct capture
                 : check_ptrace_capability(&source->container->view, first, error);
     if (r == 0)
         r = check_mount_names(&source->container->view, error);
-    return r < 0 ? r : find_upper(request, source->container, error);
+    if (r == 0)
+        (void)find_upper(request, source->container, &source->container->no_upper);
+    return r;
 }
 
 static uint64_t sum_changed_files(int upper)

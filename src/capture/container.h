@@ -7,7 +7,7 @@
 
 /* Sets `source->container` if the root process is the first process of a container. If a snapshot
  * was restored into that container, the restored processes become the source. Errors:
- * "container-trees", "container-traces", "mount-name", "rootfs-not-overlay", "rootfs-upper" and
+ * "container-trees", "container-traces", "mount-name" and
  * others. */
 int capture_container_find(const struct capture_request *request, struct capture_source *source,
                            struct error *error);

@@ -40,6 +40,7 @@ struct preflight_request {
     /* the tree is a container, and CRIU works with the changes of src/criu/inside */
     bool contained;
     const struct mount_table *container_mounts; /* from its view; NULL: not a container */
+    const struct error *container_files; /* if it has a code: why changed files can't be saved */
     bool container_removed;   /* its engine removes it when it ends, with unnamed volumes */
     bool container_restarted; /* its engine starts it again when it ends */
     const char *service;      /* systemd starts the tree again under this name; NULL: it does not */

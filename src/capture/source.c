@@ -308,6 +308,7 @@ void capture_source_done(struct capture_source *source)
         container_view_done(&source->container->view);
         overlay_done(&source->container->overlay);
         close_fd(&source->container->upper);
+        error_done(&source->container->no_upper);
         free(source->container->used);
     }
     free(source->container);

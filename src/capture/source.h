@@ -14,6 +14,7 @@ struct capture_container {
     struct container_view view;
     struct overlay overlay; /* overlay that is mounted at "/" */
     int upper;              /* open directory with its changed files; -1: they are not saved */
+    struct error no_upper;  /* why they can't be saved; preflight reports it */
     bool *used; /* for each mount of the view, whether processes use files on it; or NULL */
 };
 

@@ -5,12 +5,21 @@
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 
+static void check_container_files(struct inspection *inspection)
+{
+    const struct error *reason = inspection->request->container_files;
+
+    if (reason && reason->code)
+        finding_add(inspection, reason->code, PREFLIGHT_REFUSE, NULL, NULL, "%s", reason->message);
+}
+
 static void (*const checks[])(struct inspection *inspection) = {
-    check_machine,      check_processes,    check_threads,    check_namespaces, check_descriptors,
-    check_limits,       check_epolls,       check_devices,    check_mappings,   check_files,
-    check_unix_sockets, check_sockets,      check_lost_state, check_outside,    check_gpus,
-    check_space,        check_socket_files, check_mounts,     check_queues,     check_container_end,
-    check_resources,
+    check_machine,      check_processes,       check_threads,      check_namespaces,
+    check_descriptors,  check_limits,          check_epolls,       check_devices,
+    check_mappings,     check_files,           check_unix_sockets, check_sockets,
+    check_lost_state,   check_outside,         check_gpus,         check_space,
+    check_socket_files, check_mounts,          check_queues,       check_container_end,
+    check_resources,    check_container_files,
 };
 
 int preflight_run(const struct preflight_request *request, struct preflight_report *ret,
