@@ -17,6 +17,7 @@
 #include "basic/fault.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "capture/files.h"
 #include "container/query-inside.h"
 #include "container/restored.h"
 #include "criu/images/images.h"
@@ -296,13 +297,6 @@ static json_t *summary_json(const char *archive, const struct rootfs_summary *su
                      "bytes", (json_int_t)summary->bytes);
 }
 
-static int open_bulk(void *context, struct bulk_writer **ret_bulk, struct error *error)
-{
-    const struct capture *capture = context;
-
-    return snapshot_writer_begin_bulk(capture->snapshot.writer, ret_bulk, error);
-}
-
 /* Adds a path and the directories above it to a set of paths. */
 static int add_required_path(json_t *required, const char *path)
 {
@@ -425,7 +419,8 @@ int capture_container_save(struct capture *capture, const struct criu_file *file
 {
     const struct progress progress = phases_progress(capture->request->reporter);
     CLEANUP(large_files_done)
-    struct large_files large = {.open = open_bulk, .context = capture, .progress = &progress};
+    struct large_files large = {
+        .open = capture_open_bulk, .context = capture, .progress = &progress};
     int r = criu_images_choose_namespaces(capture->snapshot.images, error);
 
     phases_next(&capture->phases, "files");

@@ -23,16 +23,20 @@
 
 enum { CRIU_KNOWS_WIPED_MEMORY = 40200 };
 
-static int save_shared_memory(const struct capture *capture, struct error *error)
+static int save_shared_memory(struct capture *capture, struct error *error)
 {
+    const struct progress progress = phases_progress(capture->request->reporter);
+    CLEANUP(large_files_done)
+    struct large_files large = {
+        .open = capture_open_bulk, .context = capture, .progress = &progress};
     CLEANUP(free_ptr)
     char *path = text_format("/proc/%d/root/dev/shm", (int)capture->source.namespace_pid);
     CLEANUP(close_fd) int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (directory < 0)
         return error_set(error, "shm-save", errno, "Can't open %s", path);
-    return shared_memory_save(directory, snapshot_writer_directory(capture->snapshot.writer), NULL,
-                              error);
+    return shared_memory_save(directory, snapshot_writer_directory(capture->snapshot.writer),
+                              &large, error);
 }
 
 static int save_deleted_files(struct capture *capture, bool private_shm, struct error *error)

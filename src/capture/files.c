@@ -86,6 +86,13 @@ static bool *find_only_mapped_for_writing(const struct process_tree *tree,
     return set;
 }
 
+int capture_open_bulk(void *context, struct bulk_writer **ret_bulk, struct error *error)
+{
+    const struct capture *capture = context;
+
+    return snapshot_writer_begin_bulk(capture->snapshot.writer, ret_bulk, error);
+}
+
 static int open_source_root(pid_t namespace_pid)
 {
     CLEANUP(free_ptr)

@@ -34,7 +34,6 @@ static const struct meaning meanings[] = {
     {"too-many-groups", STATUS_REFUSED},
     {"memory-protected", STATUS_REFUSED},
     {"process-keyring", STATUS_REFUSED},
-    {"shm-attributes", STATUS_REFUSED},
     {"socket-option", STATUS_REFUSED},
     {"syscall-dispatch", STATUS_REFUSED},
     {"confinement-missing", STATUS_REFUSED},

@@ -15,6 +15,7 @@
 #include "criu/images/sizes.h"
 #include "extra/file-identity.h"
 #include "extra/remap.h"
+#include "extra/shared-memory.h"
 #include "restore/files.h"
 #include "restore/rehearsal.h"
 #include "restore/workload.h"
@@ -238,7 +239,22 @@ static int open_workload_files(struct workload_restore *restore, struct error *e
     return 0;
 }
 
-/* Starts the supervisor, which creates the namespaces, the shared memory and the log, and starts
+/* This process fills /dev/shm, because the supervisor obeys neither signals nor the time limit. */
+static int load_shared_memory(struct workload_restore *restore, struct error *error)
+{
+    const struct restore *common = &restore->common;
+
+    if (!common->plan.private_shm || !shared_memory_is_saved(common->snapshot))
+        return 0;
+    if (restore->mode != WORKLOAD_OWN_PIDS)
+        return error_set(error, "shm-load", 0,
+                         "A workload with files in its own /dev/shm needs `--pids new`");
+    restore->shm = supervisor_make_shm(error);
+    return restore->shm < 0 ? restore->shm
+                            : shared_memory_load(common->snapshot, restore->shm, error);
+}
+
+/* Starts the supervisor, which creates the namespaces and the log, and starts
  * CRIU in them. */
 static int start_supervisor(struct workload_restore *restore, struct criu_session **ret_session,
                             struct error *error)
@@ -254,6 +270,7 @@ static int start_supervisor(struct workload_restore *restore, struct criu_sessio
     const struct supervisor_plan supervisor = {
         .mode = restore->mode,
         .private_shm = restore->mode == WORKLOAD_OWN_PIDS && plan->private_shm,
+        .shm = restore->shm >= 0 ? &restore->shm : NULL,
         .own_network = restore->request->own_network,
         .stdio = plan->needs_terminal ? STDIO_PTY : STDIO_LOG,
         .terminal = plan->terminal,
@@ -384,6 +401,8 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
     if (!restore->request->own_network && !restore->request->rehearsal)
         restore_abort_orphaned_connections(common);
     r = restore_open_gpus(common, error);
+    if (r == 0)
+        r = load_shared_memory(restore, error);
     if (r < 0)
         return r;
 
@@ -432,6 +451,7 @@ static void workload_restore_done(struct workload_restore *restore)
     close_fd(&restore->lock);
     close_fd(&restore->root_process);
     close_fd(&restore->gpu_library);
+    close_fd(&restore->shm);
     close_fd(&restore->criu_sender);
     free(restore->name);
     restore_done(&restore->common);
@@ -447,6 +467,7 @@ int restore_run(const struct restore_request *request, struct restore_result *re
                                        .lock = -1,
                                        .root_process = -1,
                                        .gpu_library = -1,
+                                       .shm = -1,
                                        .criu_sender = -1,
                                        .supervisor = SUPERVISOR_INIT,
                                        .workload = WORKLOAD_INIT};

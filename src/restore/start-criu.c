@@ -8,7 +8,6 @@
 #include "basic/installation.h"
 #include "basic/text.h"
 #include "criu/launch.h"
-#include "extra/shared-memory.h"
 #include "restore/workload.h"
 
 /* Returns the descriptors that replace the external files, in the order of the plan. CRIU's request
@@ -27,18 +26,6 @@ static int *open_replacements(const struct restore_plan *plan, const struct supe
             fds[i] = replacement->writes ? stdio->pipe : null;
     }
     return fds;
-}
-
-static int load_shared_memory(const struct restore *restore, struct error *error)
-{
-    CLEANUP(close_fd) int shm = -1;
-
-    if (!restore->plan.private_shm)
-        return 0;
-    shm = open("/dev/shm", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (shm < 0)
-        return error_set(error, "shm-load", errno, "Can't open /dev/shm");
-    return shared_memory_load(snapshot_directory(restore->snapshot), shm, error);
 }
 
 int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context,
@@ -64,11 +51,8 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
         .least_pid = restore->mode == WORKLOAD_OWN_PIDS ? common->helpers_after : 0,
     };
     pid_t criu;
-    /* The new /dev/shm is in the supervisor's mounts, and CRIU needs its files from the start. */
-    int r = load_shared_memory(common, error);
+    int r = installation_find(PART_CRIU_INSIDE, &inside, error);
 
-    if (r == 0)
-        r = installation_find(PART_CRIU_INSIDE, &inside, error);
     launch.inside = inside;
     if (r == 0)
         r = criu_start_here(&launch, restore->criu_sender, &criu, error);

@@ -12,10 +12,12 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/mount.h"
 #include "basic/text.h"
 #include "proc/mounts.h"
 
@@ -42,17 +44,30 @@ static int mount_step(const char *source, const char *target, const char *type, 
     return 0;
 }
 
-/* Mounts a /dev/shm of the same size as the one that it covers. */
-static int mount_private_shm(struct error *error)
+int supervisor_make_shm(struct error *error)
 {
-    CLEANUP(free_ptr) char *options = NULL;
+    CLEANUP(free_ptr) char *size = NULL;
     struct statfs old;
+    int shm;
 
     if (statfs("/dev/shm", &old) < 0)
         return error_set(error, "namespace-setup", errno, "Can't get the size of /dev/shm");
-    options =
-        text_format("mode=1777,size=%" PRIu64, (uint64_t)old.f_blocks * (uint64_t)old.f_bsize);
-    return mount_step(SUPERVISOR_SHM, "/dev/shm", "tmpfs", MS_NOSUID | MS_NODEV, options, error);
+    size = text_format("%" PRIu64, (uint64_t)old.f_blocks * (uint64_t)old.f_bsize);
+    shm = mount_make_tmpfs(SUPERVISOR_SHM, size, "1777", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV);
+    return shm < 0 ? error_set(error, "namespace-setup", shm, "Can't create a tmpfs") : shm;
+}
+
+static int mount_private_shm(const struct supervisor_plan *plan, struct error *error)
+{
+    CLEANUP(close_fd) int empty = plan->shm ? -1 : supervisor_make_shm(error);
+    int shm = plan->shm ? *plan->shm : empty;
+
+    if (shm < 0)
+        return shm;
+    if (syscall(SYS_move_mount, shm, "", AT_FDCWD, "/dev/shm",
+                MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS) < 0)
+        return error_set(error, "namespace-setup", errno, "Can't mount a tmpfs on /dev/shm");
+    return 0;
 }
 
 /* Copies a program into the workload's own tmpfs. It becomes part of every snapshot, so it must not
@@ -173,6 +188,6 @@ int supervisor_prepare_namespaces(const struct supervisor_plan *plan, struct err
         r = make_runtime_directory(plan, error);
     /* This comes last: the log may be below the /dev/shm that this mount covers. */
     if (r == 0 && plan->private_shm)
-        r = mount_private_shm(error);
+        r = mount_private_shm(plan, error);
     return r < 0 ? r : record_mounts(error);
 }

@@ -50,6 +50,7 @@ typedef int supervisor_begin_function(const struct supervisor_stdio *stdio, void
 struct supervisor_plan {
     enum workload_mode mode;
     bool private_shm; /* own /dev/shm (only WORKLOAD_OWN_PIDS) */
+    const int *shm;   /* its mount, from supervisor_make_shm(); NULL: an empty one */
     bool own_ipc;     /* own System V IPC and POSIX message queues (only WORKLOAD_OWN_PIDS) */
     bool own_network; /* a network namespace with only a loopback device */
     enum stdio_kind stdio;
@@ -81,6 +82,10 @@ struct supervisor {
 /* File in that directory: the mounts at the start of the workload, in the format of
  * /proc/<pid>/mountinfo. */
 #define SUPERVISOR_MOUNTS "mounts"
+
+/* Creates a tmpfs of the size of the machine's /dev/shm, without attaching it. Returns a descriptor
+ * of the mount, or "namespace-setup". */
+int supervisor_make_shm(struct error *error);
 
 /* Opens SUPERVISOR_DIRECTORY as a process sees it. Links can't lead out of its root directory.
  * `process`: its open directory in /proc. Returns a descriptor or a negative errno. */

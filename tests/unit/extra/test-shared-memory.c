@@ -70,7 +70,7 @@ static int load(const struct scene *scene, const char *first, const char *second
     CLEANUP(free_ptr) char *text = text_format("[%s%s,%s%s]", first, one, second, one);
 
     assert_int_equal(file_write_atomic(saved, "index.json", text, strlen(text)), 0);
-    return shared_memory_load(scene->snapshot, scene->shm, NULL);
+    return shared_memory_load_index(saved, scene->shm, NULL);
 }
 
 static mode_t mode_of(int directory, const char *name)
