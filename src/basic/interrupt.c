@@ -20,6 +20,19 @@ static struct {
     uint64_t start, end;
 } limit;
 
+/* Forked children inherit these, so both name their process. */
+static struct {
+    pid_t process;
+    unsigned seconds;
+    uint64_t start;
+} restore_limit;
+
+static struct {
+    pid_t process;
+    void (*function)(void *context);
+    void *context;
+} tick;
+
 /* The handler interrupts other code at any point, so it has to preserve errno. */
 static void record_signal(int number)
 {
@@ -31,21 +44,22 @@ static void record_signal(int number)
     errno = saved;
 }
 
-static void continue_without_reader(int number)
+static void ignore_write_signal(int number)
 {
     (void)number;
 }
 
 /* The program that reads our messages, such as head(1), may end before we do. SIGPIPE would then
- * end the program in the middle of its work. With a handler, only the write fails. Programs that
- * are started from here don't inherit a handler, as they would SIG_IGN. */
-static void keep_running_without_reader(void)
+ * end the program in the middle of its work, as SIGXFSZ would at `ulimit -f`. With a handler, only
+ * the write fails. Programs that are started from here don't inherit a handler, as they would
+ * SIG_IGN. */
+static void survive_failed_writes(int number)
 {
     struct sigaction action;
 
-    if (sigaction(SIGPIPE, NULL, &action) == 0 && action.sa_handler == SIG_DFL) {
-        action = (struct sigaction){.sa_handler = continue_without_reader, .sa_flags = SA_RESTART};
-        (void)sigaction(SIGPIPE, &action, NULL);
+    if (sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_DFL) {
+        action = (struct sigaction){.sa_handler = ignore_write_signal, .sa_flags = SA_RESTART};
+        (void)sigaction(number, &action, NULL);
     }
 }
 
@@ -61,7 +75,8 @@ void interrupt_catch(void)
         signal_event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         (void)sigaction(numbers[i], &action, NULL);
-    keep_running_without_reader();
+    survive_failed_writes(SIGPIPE);
+    survive_failed_writes(SIGXFSZ);
 }
 
 void interrupt_set_limit(interrupt_limit *function, void *context)
@@ -70,6 +85,20 @@ void interrupt_set_limit(interrupt_limit *function, void *context)
     limit.context = context;
     limit.start = clock_now_usec();
     limit.end = function ? function(context) : 0;
+}
+
+void interrupt_set_timeout(unsigned seconds)
+{
+    restore_limit.process = getpid();
+    restore_limit.seconds = seconds;
+    restore_limit.start = clock_now_usec();
+}
+
+void interrupt_set_tick(void (*function)(void *context), void *context)
+{
+    tick.process = getpid();
+    tick.function = function;
+    tick.context = context;
 }
 
 int interrupt_recorded(void)
@@ -94,6 +123,13 @@ static bool limit_has_passed(void)
 
 int interrupt_check(struct error *error)
 {
+    if (tick.function && tick.process == gettid())
+        tick.function(tick.context);
+    if (restore_limit.seconds &&
+        clock_seconds_since(restore_limit.start) >= restore_limit.seconds &&
+        restore_limit.process == getpid())
+        return error_set(error, "restore-timeout", ETIMEDOUT,
+                         "The restore did not finish within %u s", restore_limit.seconds);
     if (!recorded_signal && limit_has_passed())
         return error_set(error, "frozen-too-long", 0, "The workload was frozen for %.0f s",
                          clock_seconds_since(limit.start));

@@ -10,7 +10,7 @@
 #include "basic/error.h"
 
 /* From now on the first SIGINT, SIGTERM or SIGHUP is only recorded. A second signal of the same
- * kind ends the program. SIGPIPE no longer does. */
+ * kind ends the program. SIGPIPE and SIGXFSZ no longer do. */
 void interrupt_catch(void);
 
 /* Returns the time by which the work has to be finished (clock_now_usec). It is called again when
@@ -21,6 +21,14 @@ typedef uint64_t interrupt_limit(void *context);
  * (basic/leaf.h) start without a limit. */
 void interrupt_set_limit(interrupt_limit *limit, void *context);
 
+/* Sets a fixed time limit for a restore, from now on; 0 removes it. Only this process enforces it.
+ */
+void interrupt_set_timeout(unsigned seconds);
+
+/* Lets interrupt_check() call a function, in this process only. All long waits check regularly, so
+ * a display can show the time without a thread. NULL removes it. */
+void interrupt_set_tick(void (*function)(void *context), void *context);
+
 /* Returns the number of the recorded signal, or 0. */
 int interrupt_recorded(void);
 
@@ -28,8 +36,8 @@ int interrupt_recorded(void);
  * interrupted itself by the signal that its parent received. */
 void interrupt_forget(void);
 
-/* Returns 0, or the error "interrupted" (-EINTR) after a signal, or "frozen-too-long" after the
- * time limit. */
+/* Returns 0, or the error "interrupted" (-EINTR) after a signal, or "frozen-too-long" or
+ * "restore-timeout" after a time limit. */
 int interrupt_check(struct error *error);
 
 /* A descriptor for poll(2) that is readable once a signal was recorded. A signal that arrives just

@@ -9,6 +9,8 @@
 #include "basic/interrupt.h"
 #include "basic/leaf.h"
 
+enum { CHECK_MSEC = 200 };
+
 static int wait_for_lock(int socket, void *context)
 {
     const int *fd = context;
@@ -39,9 +41,8 @@ int lock_wait(int fd, struct error *error)
         return r;
     waits[0].fd = leaf.socket;
     waits[1].fd = interrupt_fd();
-    while (poll(waits, 2, -1) < 0 && errno == EINTR) {
-    }
-    r = interrupt_check(error);
+    while ((r = interrupt_check(error)) == 0 && !waits[0].revents)
+        (void)poll(waits, 2, CHECK_MSEC);
     if (r < 0) {
         leaf_done(&leaf);
         (void)flock(fd, LOCK_UN); /* the child may have got the lock in the meantime */

@@ -222,6 +222,10 @@ static int session_check_interrupt(struct criu_session *session, struct error *e
         session_revoke(session, r, &reason);
         return 0;
     }
+    if (error_is(&reason, "restore-timeout"))
+        return error_set(error, "criu-timeout", r,
+                         "CRIU did not finish within the %u s of the restore",
+                         session->options.timeout_seconds);
     if (r < 0)
         error_move(error, &reason);
     return r;

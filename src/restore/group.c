@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The steps of a restore that the members of a group take together (docs/groups.md). */
+#include "basic/interrupt.h"
 #include "basic/text.h"
 #include "image/layout.h"
 #include "restore/steps.h"
@@ -58,6 +59,8 @@ int restore_group_join(struct restore *restore, struct error *error)
     name = text_format("restore.%s+%s", record->name, options->replica ? options->replica : "");
     request.name = name;
     request.member = record->member;
+    /* A group has a time limit for each step, and names the members that are late. */
+    interrupt_set_timeout(0);
     if (options->timeout_seconds > 0 && options->timeout_seconds < request.timeout_seconds)
         request.timeout_seconds = options->timeout_seconds;
     phases_next(&restore->phases, "wait for group");

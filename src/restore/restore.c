@@ -10,6 +10,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/fault.h"
+#include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "criu/images/sizes.h"
@@ -229,7 +230,7 @@ static int open_workload_files(struct workload_restore *restore, struct error *e
 {
     CLEANUP(close_fd)
     int log = openat(restore->directory, "log",
-                     O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+                     O_WRONLY | O_NONBLOCK | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 
     if (log < 0)
         return error_set(error, "system", errno, "Can't open the log of %s", restore->name);
@@ -477,7 +478,9 @@ int restore_run(const struct restore_request *request, struct restore_result *re
 
     restore.common.options = &request->options;
     phases_begin(&restore.common.phases, request->options.reporter);
+    interrupt_set_timeout(request->rehearsal ? 0 : request->options.timeout_seconds);
     r = restore_steps(&restore, &failure);
+    interrupt_set_timeout(0);
     group_leave(STEAL_PTR(restore.common.group), &failure);
     if (r < 0) {
         supervisor_done(&restore.supervisor);

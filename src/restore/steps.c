@@ -166,7 +166,7 @@ int restore_lock_images(struct restore *restore, struct error *error)
     r = lock_wait(restore->lock, error);
     /* Only an interruption ends the restore. After other errors it continues without the lock,
      * because some file systems don't support locks. */
-    if (r == -EINTR)
+    if (r == -EINTR || r == -ETIMEDOUT)
         return r;
     /* A restore that was killed may have left its temporary names behind. */
     remap_remove_ghosts(restore->images);

@@ -9,8 +9,10 @@
 #include <sys/stat.h>
 
 #include "basic/cleanup.h"
+#include "basic/clock.h"
 #include "basic/fault.h"
 #include "basic/file.h"
+#include "basic/interrupt.h"
 #include "basic/name-list.h"
 #include "basic/text.h"
 #include "image/layout.h"
@@ -122,6 +124,8 @@ static int create_staging(struct directory_upload *upload, const char *wanted)
     return 0;
 }
 
+enum { LOCK_ATTEMPTS = 6000, LOCK_PAUSE_MSEC = 5 };
+
 /* Reserves a version by creating its staging directory. -ENOENT: another process removed the empty
  * directories in the meantime; try again. */
 static int reserve_version(struct directory_upload *upload, const char *wanted)
@@ -131,7 +135,12 @@ static int reserve_version(struct directory_upload *upload, const char *wanted)
     if (r < 0)
         return r;
     /* Two writers would otherwise choose the same number. */
-    (void)snapshot_lock(upload->versions, LOCK_EX);
+    for (int i = 0; !snapshot_lock(upload->versions, LOCK_EX | LOCK_NB) && errno == EWOULDBLOCK;
+         i++) {
+        if (i == LOCK_ATTEMPTS || interrupt_recorded())
+            return -EBUSY;
+        clock_sleep_msec(LOCK_PAUSE_MSEC);
+    }
     r = create_staging(upload, wanted);
     (void)snapshot_lock(upload->versions, LOCK_UN);
     return r;
@@ -160,6 +169,9 @@ int directory_begin(struct store *store, const char *id, const char *version,
         CLEANUP(free_ptr) char *name = text_format("%s/%s/versions", store->name, id);
 
         directory_free_upload(&upload->upload);
+        if (r == -EBUSY)
+            return interrupt_recorded() ? interrupt_check(error)
+                                        : report_write_error(error, r, "lock", name);
         if (r == -EEXIST)
             return error_set(error, "snapshot-exists", 0, "The snapshot '%s@%s' already exists", id,
                              version);

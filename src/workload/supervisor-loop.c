@@ -26,7 +26,7 @@ struct ended {
 };
 
 /* How long CRIU may take to undo a restore, and after which part of that time it gets help. */
-enum { ENDED_KEPT = 64, HELPER_TIMEOUT_MSEC = 10000, HELPER_STUCK_MSEC = 1000 };
+enum { ENDED_KEPT = 64, HELPER_TIMEOUT_MSEC = 10000, HELPER_STUCK_MSEC = 500 };
 
 static struct ended ended[ENDED_KEPT];
 static unsigned ended_count;

@@ -17,6 +17,7 @@
 #include "basic/cleanup.h"
 #include "basic/fault.h"
 #include "basic/file.h"
+#include "basic/interrupt.h"
 #include "basic/lock.h"
 #include "basic/text.h"
 #include "container/own.h"
@@ -580,7 +581,9 @@ int container_restore_run(const struct container_restore_request *request,
 
     restore.common.options = &request->options;
     phases_begin(&restore.common.phases, request->options.reporter);
+    interrupt_set_timeout(request->rehearsal ? 0 : request->options.timeout_seconds);
     r = restore_steps(&restore, &failure);
+    interrupt_set_timeout(0);
     if (r < 0 || request->rehearsal)
         undo_restore(&restore);
     group_leave(STEAL_PTR(restore.common.group), &failure);
