@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -39,33 +40,50 @@ struct end_requests {
     uint64_t last_int[2]; /* the last two SIGINT, the later one first */
 };
 
-/* Returns whether the log may have more. */
-static bool print_output_piece(int log)
+static int output_error; /* errno of a failed write to standard output; 0: none */
+
+/* Waits until standard output takes a piece. False: a signal arrived on `signals` before. */
+static bool await_reader(int signals)
 {
-    char piece[65536];
-    ssize_t n = read(log, piece, sizeof piece);
+    struct pollfd waits[] = {{.fd = STDOUT_FILENO, .events = POLLOUT},
+                             {.fd = signals, .events = POLLIN}};
+
+    return poll(waits, 2, -1) > 0 && waits[0].revents;
+}
+
+/* Returns whether the log may have more. `signals`: a signalfd(2), or -1. */
+static bool print_output_piece(int log, int signals)
+{
+    char piece[PIPE_BUF]; /* a writable pipe takes as much without blocking */
+    ssize_t n = read(log, piece, sizeof piece), written;
     struct stat st;
 
     /* `>/dev/stderr` in a script truncates the log. */
     if (n == 0 && fstat(log, &st) == 0 && st.st_size < lseek(log, 0, SEEK_CUR))
         return lseek(log, 0, SEEK_SET) == 0;
-    for (ssize_t done = 0; done < n;) {
-        ssize_t written = write(STDOUT_FILENO, piece + done, (size_t)(n - done));
-
-        if (written >= 0)
-            done += written;
-        else if (errno == EAGAIN) /* another process may have made the pipe non-blocking */
-            (void)fd_wait(STDOUT_FILENO, POLLOUT, -1);
-        else if (errno != EINTR)
-            return false;
+    if (n <= 0)
+        return false;
+    written = await_reader(signals) ? write(STDOUT_FILENO, piece, (size_t)n) : 0;
+    /* EAGAIN: another process may have made the pipe non-blocking. */
+    if (written < 0 && errno != EAGAIN && errno != EINTR) {
+        output_error = errno == EPIPE ? 0 : errno;
+        return false;
     }
-    return n > 0;
+    if (written < n)
+        (void)lseek(log, (written > 0 ? written : 0) - n, SEEK_CUR);
+    return true;
+}
+
+static int check_output_written(struct error *error)
+{
+    return output_error ? error_set(error, "system", output_error, "Can't write to standard output")
+                        : 0;
 }
 
 /* Prints what the workload has written since the last call. */
 static void print_new_output(int log)
 {
-    while (print_output_piece(log)) {
+    while (print_output_piece(log, -1)) {
     }
 }
 
@@ -243,7 +261,7 @@ static void serve_terminal(const char *state, const struct workload *workload,
         /* The events only wake this loop. They are discarded before the log is read, so that a
          * write in between wakes it again. */
         (void)!read(changes, events, sizeof events);
-        more = print_output_piece(log);
+        more = print_output_piece(log, signals);
         if (waits[2].revents)
             handle_signal(signals, state, workload, supervisor, &requests);
         if (waits[3].revents)
@@ -252,7 +270,7 @@ static void serve_terminal(const char *state, const struct workload *workload,
             break;
     }
     /* The rest of the output may be long. Another request to end skips it. */
-    while (print_output_piece(log)) {
+    while (print_output_piece(log, signals)) {
         struct signalfd_siginfo information;
 
         if (fd_wait(signals, POLLIN, 0) >= 0 &&
@@ -281,6 +299,8 @@ static int read_workload_result(const char *state, const struct workload *worklo
     }
     workload_done(&last);
     r = workload_exit_status(state, workload->name, &status, error);
+    if (r == 0 && status == 0)
+        r = check_output_written(error);
     return r < 0 ? r : status;
 }
 
@@ -319,5 +339,5 @@ int follow_log(const char *state, const char *name, const char *log, bool follow
             break;
         (void)poll(NULL, 0, LOOK_MSEC);
     } while (true);
-    return 0;
+    return check_output_written(error);
 }

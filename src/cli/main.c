@@ -13,6 +13,7 @@
 #include "cli/help.h"
 #include "cli/invocation.h"
 #include "cli/progress-line.h"
+#include "cli/queued-stream.h"
 #include "cli/report.h"
 
 /* If the caller has closed standard input, output or error, the next file that is opened gets its
@@ -80,8 +81,9 @@ static int call_handler(const struct invocation *invocation, struct error *error
 static int run_command(struct invocation *invocation)
 {
     struct error error = ERROR_INIT;
-    struct progress_line *line =
-        progress_line_new(progress_mode_parse(option_text(invocation, "progress"), stderr), stderr);
+    FILE *queued = queued_stream_open(STDERR_FILENO);
+    struct progress_line *line = progress_line_new(
+        progress_mode_parse(option_text(invocation, "progress"), stderr), queued ? queued : stderr);
     int result;
 
     invocation->reporter = progress_line_reporter(line);
@@ -89,6 +91,8 @@ static int run_command(struct invocation *invocation)
     result = call_handler(invocation, &error);
     /* The progress line ends first, because the error goes to the same stream. */
     progress_line_free(line);
+    if (queued)
+        (void)fclose(queued);
     result = command_exit_status(invocation, result, &error);
     error_done(&error);
     return result;

@@ -9,6 +9,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/interrupt.h"
 #include "basic/text.h"
 #include "cli/output.h"
 
@@ -91,9 +92,21 @@ static void draw_line(struct progress_line *line)
     (void)fprintf(line->stream, "\r\033[K%c ", spinner[now / DRAW_EVERY_USEC % 4]);
     print_safe(line->stream, phase->name);
     (void)fprintf(line->stream, ": %.1f s%s", seconds, bytes);
+    if (seconds >= 1 && phase->done > 0 && phase->done < phase->total)
+        (void)fprintf(line->stream, ", %.0f s left",
+                      seconds * (double)(phase->total - phase->done) / (double)phase->done);
     (void)fflush(line->stream);
     line->drawn_at = now;
     line->drawn = true;
+}
+
+/* Keeps the time running in phases that report no bytes. */
+static void redraw_line(void *context)
+{
+    struct progress_line *line = context;
+
+    if (clock_now_usec() - line->drawn_at >= DRAW_EVERY_USEC)
+        draw_line(line);
 }
 
 void progress_line_clear(struct progress_line *line)
@@ -209,6 +222,8 @@ struct progress_line *progress_line_new(enum progress_mode mode, FILE *stream)
     line->mode = mode;
     line->stream = stream;
     line->notes = json_array();
+    if (mode == PROGRESS_LINE)
+        interrupt_set_tick(redraw_line, line);
     return line;
 }
 
@@ -226,6 +241,7 @@ void progress_line_free(struct progress_line *line)
 {
     if (!line)
         return;
+    interrupt_set_tick(NULL, NULL);
     progress_line_clear(line);
     for (size_t i = 0; i < DEPTH_MAXIMUM; i++)
         free(line->phases[i].name);

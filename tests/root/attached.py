@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import errno
+import fcntl
 import json
 import os
 import pathlib
@@ -149,3 +150,41 @@ def test_output_without_inotify(root):
                   preexec_fn=refuse_inotify) as process:
         equal(select.select([process.stdout], [], [], 60)[0], [process.stdout], "output")
         equal(process.stdout.readline(), "ready\n", "output")
+
+
+@contextlib.contextmanager
+def full_pipe():
+    reader, writer = os.pipe()
+    os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+    try:
+        yield writer
+    finally:
+        os.close(writer)
+        os.close(reader)
+
+
+def test_signal_passes_a_stalled_reader(root):
+    ready, ended = pathlib.Path(root, "ready"), pathlib.Path(root, "ended")
+    script = f"trap 'touch {ended}; exit' TERM; echo text; while sleep 0.2; do touch {ready}; done"
+    with full_pipe() as pipe:
+        process = subprocess.Popen([SNAPSHOTCTL, "--root", root, "run", "--name", "w", "--", "sh", "-c", script],
+                                   stdout=pipe)
+        wait_until(ready.exists, "the start")
+        process.terminate()
+        wait_until(ended.exists, "the signal")
+    process.wait(30)
+
+
+def test_checkpoint_passes_a_stalled_reader(root):
+    Snapshotctl(SNAPSHOTCTL, root).run("w", [], ["sleep", "1000"])
+    with full_pipe() as pipe:
+        process = subprocess.Popen([SNAPSHOTCTL, "--root", root, "checkpoint", "w"], stdout=pipe, stderr=pipe)
+        wait_until(pathlib.Path(root, "w/versions/1").exists, "the snapshot")
+    equal(process.wait(30), 0, "status")
+
+
+def test_output_to_a_full_disk(root):
+    with open("/dev/full", "wb") as full:
+        done = subprocess.run([SNAPSHOTCTL, "--root", root, "run", "--name", "w", "--", "echo"], stdout=full,
+                              stderr=subprocess.PIPE, text=True, check=False)
+    equal((done.returncode, "No space left" in done.stderr), (125, True), done.stderr)

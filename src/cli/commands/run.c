@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
+#include "basic/interrupt.h"
 #include "basic/text.h"
 #include "cli/attach.h"
 #include "cli/invocation.h"
@@ -125,6 +126,9 @@ int command_run(const struct invocation *invocation, struct error *error)
         request.private_shm = request.own_ipc = false;
     /* A new workload could get the process id of one that was suspended and has ended since. */
     suspensions_forget_ended(invocation->root);
+    /* attach() passes on a signal that arrives during the start. */
+    if (!option_flag(invocation, "detach"))
+        interrupt_catch();
     r = start_with_name(invocation, &request, &workload, &supervisor, error);
     if (r < 0)
         return r;
