@@ -210,7 +210,7 @@ static void session_revoke(struct criu_session *session, int result, struct erro
 /* Checks whether a signal or a time limit ends the wait: 0 or the error. */
 static int session_check_interrupt(struct criu_session *session, struct error *error)
 {
-    struct error reason = ERROR_INIT;
+    CLEANUP(error_done) struct error reason = ERROR_INIT;
     int r;
 
     if (session->revoked || session->resumes ||
