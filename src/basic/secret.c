@@ -12,8 +12,9 @@
  * "--max-tokens" do not. */
 static bool is_secret_name(const char *name, size_t length)
 {
-    static const char *const endings[] = {"password", "passwd", "passphrase",    "secret",
-                                          "token",    "apikey", "authorization", "credentials"};
+    static const char *const endings[] = {"password",  "passwd",    "passphrase",    "secret",
+                                          "token",     "apikey",    "authorization", "credentials",
+                                          "secretkey", "accesskey", "requirepass",   "masterauth"};
     size_t start = length;
 
     while (start > 0 && !strchr("-_. ", name[start - 1]))
@@ -35,33 +36,67 @@ static bool is_option(const char *argument)
     return argument && argument[0] == '-' && argument[1] != '\0' && !strpbrk(argument, "= ");
 }
 
-/* Finds the password in "scheme://user:password@host"; NULL: the URL has none. */
-static const char *find_password(const char *argument, const char **ret_end)
-{
-    const char *user = strstr(argument, "://");
-    const char *password, *end;
+/* A part of an argument; `length` is 0 if there is none. */
+struct secret_span {
+    const char *start;
+    size_t length;
+};
 
-    if (!user)
-        return NULL;
-    user += strlen("://");
-    end = memrchr(user, '@', strcspn(user, "/?# "));
-    password = end ? memchr(user, ':', (size_t)(end - user)) : NULL;
-    *ret_end = end;
-    return password ? password + 1 : NULL;
+/* Finds the secret in "://user:password@host", or in "://token@host" for HTTP. `rest` follows the
+ * scheme. */
+static struct secret_span find_url_secret(const char *scheme, const char *rest)
+{
+    const char *user = rest + strlen("://");
+    const char *end = memrchr(user, '@', strcspn(user, "/?# "));
+    const char *colon = end ? memchr(user, ':', (size_t)(end - user)) : NULL;
+    const char *start = colon ? colon + 1 : user;
+    bool secret = colon || (end && text_starts_with(scheme, "http"));
+
+    return (struct secret_span){start, secret ? (size_t)(end - start) : 0};
+}
+
+/* Finds the value of a name inside an argument, such as a script, a query or JSON. `rest` follows
+ * the name. */
+static struct secret_span find_inner_value(const char *name, const char *rest)
+{
+    const char *value = rest + strspn(rest, "\"'");
+    bool header = strncasecmp(name, "authorization:", strlen("authorization:")) == 0;
+
+    if (*value == '=' || (*value == ':' && (value != rest || header)))
+        value += 1 + strspn(value + 1, " ");
+    else if (*name == '-' && *rest == ' ' && rest[strspn(rest, " ")] != '-')
+        value += strspn(value, " ");
+    else
+        return (struct secret_span){0};
+    if (*value == '"' || *value == '\'')
+        return (struct secret_span){value + 1, (size_t)(strchrnul(value + 1, *value) - value - 1)};
+    return (struct secret_span){value, strcspn(value, header ? "\"'\n" : " \t\n;&\"'")};
 }
 
 int secret_hide(struct buffer *text, const char *before, const char *argument)
 {
-    size_t name = strspn(argument, NAME_CHARACTERS);
-    const char *end = NULL, *password;
+    size_t first = strspn(argument, NAME_CHARACTERS);
+    const char *shown = argument;
+    int r = 0;
 
     /* If another option follows, the first one was a switch, such as --no-password. */
     if (is_option(before) && is_secret_name(before, strlen(before)) && argument[0] != '-')
         return buffer_printf(text, HIDDEN);
-    if ((argument[name] == '=' || argument[name] == ':') && is_secret_name(argument, name))
-        return buffer_printf(text, "%.*s" HIDDEN, (int)name + 1, argument);
-    password = find_password(argument, &end);
-    if (password)
-        return buffer_printf(text, "%.*s" HIDDEN "%s", (int)(password - argument), argument, end);
-    return buffer_append(text, argument, strlen(argument));
+    if ((argument[first] == '=' || argument[first] == ':') && is_secret_name(argument, first))
+        return buffer_printf(text, "%.*s" HIDDEN, (int)first + 1, argument);
+    for (const char *name = argument; r == 0 && *name;) {
+        const char *rest = name + strspn(name, NAME_CHARACTERS);
+        struct secret_span secret = {0};
+
+        if (text_starts_with(rest, "://"))
+            secret = find_url_secret(name, rest);
+        else if (is_secret_name(name, (size_t)(rest - name)))
+            secret = find_inner_value(name, rest);
+        if (secret.length > 0) {
+            r = buffer_printf(text, "%.*s" HIDDEN, (int)(secret.start - shown), shown);
+            rest = shown = secret.start + secret.length;
+        }
+        name = rest + strcspn(rest, NAME_CHARACTERS);
+    }
+    return r < 0 ? r : buffer_append(text, shown, strlen(shown));
 }

@@ -31,6 +31,19 @@ static void test_secrets_are_hidden(void **state)
     expect("--store", "--url=https://me:secret@host/a", "--url=https://me:***@host/a");
 }
 
+static void test_secrets_inside_an_argument(void **state)
+{
+    (void)state;
+    expect("-c", "serve --api-key a; B_TOKEN='b c' x", "serve --api-key ***; B_TOKEN='***' x");
+    expect("-c", "curl -H 'Authorization: Bearer a' x", "curl -H 'Authorization: ***' x");
+    expect(NULL, "--env=HF_TOKEN=a", "--env=HF_TOKEN=***");
+    expect(NULL, "{\"api_key\": \"a\", \"b\": 1}", "{\"api_key\": \"***\", \"b\": 1}");
+    expect(NULL, "https://a@host/?token=b&c=d", "https://***@host/?token=***&c=d");
+    expect(NULL, "redis://:a@one,redis://:b@two", "redis://:***@one,redis://:***@two");
+    expect(NULL, "x --token 'a", "x --token '***");
+    expect(NULL, "x --no-password --port 1 key=", "x --no-password --port 1 key=");
+}
+
 static void test_the_rest_stays(void **state)
 {
     (void)state;
@@ -48,6 +61,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_secrets_are_hidden),
+        cmocka_unit_test(test_secrets_inside_an_argument),
         cmocka_unit_test(test_the_rest_stays),
     };
 
