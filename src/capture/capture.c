@@ -13,6 +13,7 @@
 #include "basic/fault.h"
 #include "basic/file.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/container.h"
 #include "capture/environment.h"
@@ -125,9 +126,9 @@ static int publish_snapshot(struct capture *capture, struct error *error)
     if (r < 0)
         return r;
     manifest = capture_describe(capture);
-    if (!manifest)
-        return error_set(error, "snapshot-manifest", ENOMEM, "Can't describe the snapshot");
-    r = snapshot_writer_publish(capture->snapshot.writer, manifest, error);
+    r = json_build_check(error);
+    if (r == 0)
+        r = snapshot_writer_publish(capture->snapshot.writer, manifest, error);
     json_decref(manifest);
     return r < 0 ? r : fault_point("capture-published", error);
 }

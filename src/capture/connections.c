@@ -15,6 +15,7 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/source.h"
 #include "image/manifest.h"
@@ -351,11 +352,13 @@ static void add_listening_address(struct connections *connections, const struct 
     if (!connections->names)
         connections->names = json_array();
     if (entry->family == AF_UNIX && entry->name && entry->name[0] == '/')
-        (void)json_array_append_new(connections->names, json_pack("{ss*}", "unix", entry->name));
+        (void)json_array_append_new(
+            connections->names,
+            json_build("{so*}", "unix", entry->name ? json_build_name(entry->name) : NULL));
     if (entry->family == AF_UNIX || entry->type != SOCK_STREAM || entry->state != SOCKET_LISTENING)
         return;
     address = socket_local_text(entry);
-    (void)json_array_append_new(connections->names, json_pack("{ss}", "tcp", address));
+    (void)json_array_append_new(connections->names, json_build("{ss}", "tcp", address));
 }
 
 static bool leaves_tree(const struct open_files *files, const struct socket_table *table,

@@ -16,6 +16,7 @@
 #include "basic/clock.h"
 #include "basic/fault.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/files.h"
 #include "container/query-inside.h"
@@ -291,10 +292,10 @@ static int create_archive(const struct capture *capture, const char *name, struc
 
 static json_t *summary_json(const char *archive, const struct rootfs_summary *summary)
 {
-    return json_pack("{ss sI sI sI sI sI}", "archive", archive, "files", (json_int_t)summary->files,
-                     "directories", (json_int_t)summary->directories, "removed",
-                     (json_int_t)summary->whiteouts, "replaced", (json_int_t)summary->opaque,
-                     "bytes", (json_int_t)summary->bytes);
+    return json_build("{ss sI sI sI sI sI}", "archive", archive, "files",
+                      (json_int_t)summary->files, "directories", (json_int_t)summary->directories,
+                      "removed", (json_int_t)summary->whiteouts, "replaced",
+                      (json_int_t)summary->opaque, "bytes", (json_int_t)summary->bytes);
 }
 
 /* Adds a path and the directories above it to a set of paths. */
@@ -508,8 +509,8 @@ static json_t *describe_mounts(const struct capture *capture)
 
         if (role == MOUNT_MASK)
             continue;
-        entry = json_pack("{ss* ss* ss sb}", "point", mount->point, "type", mount->type, "role",
-                          mount_role_name(role), "used", 0);
+        entry = json_build("{ss* ss* ss sb}", "point", mount->point, "type", mount->type, "role",
+                           mount_role_name(role), "used", 0);
         if (entry && role == MOUNT_VOLUME)
             describe_volume(capture, i, entry);
         (void)json_array_append_new(list, entry);
@@ -522,9 +523,9 @@ static json_t *describe_privileges(const struct credentials *credentials)
     CLEANUP(free_ptr)
     char *set = text_format("%016" PRIx64, credentials_obtainable(credentials));
 
-    return json_pack("{ss sb sb}", "capabilities", set, "no_new_privileges",
-                     (int)credentials->no_new_privileges, "seccomp",
-                     (int)(credentials->seccomp != 0));
+    return json_build("{ss sb sb}", "capabilities", set, "no_new_privileges",
+                      (int)credentials->no_new_privileges, "seccomp",
+                      (int)(credentials->seccomp != 0));
 }
 
 json_t *capture_container_describe(const struct capture *capture)

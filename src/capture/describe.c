@@ -8,6 +8,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/container.h"
 #include "capture/steps.h"
@@ -56,11 +57,11 @@ static json_t *describe_source(const struct capture *capture)
     (void)file_read(AT_FDCWD, "/proc/cpuinfo", 16 << 20, &information, NULL);
     model = read_cpu_value(information, "model name");
     features = processor_parse_features(information);
-    source = json_pack("{so so so so so so sI}", "host", make_json_text(system.nodename), "kernel",
-                       make_json_text(system.release), "architecture",
-                       make_json_text(system.machine), "boot_id", make_json_text(boot), "cpu_model",
-                       make_json_text(model), "cpu_features", make_json_text(features), "date",
-                       (json_int_t)capture->extra_state.date);
+    source = json_build("{so so so so so so sI}", "host", make_json_text(system.nodename), "kernel",
+                        make_json_text(system.release), "architecture",
+                        make_json_text(system.machine), "boot_id", make_json_text(boot),
+                        "cpu_model", make_json_text(model), "cpu_features",
+                        make_json_text(features), "date", (json_int_t)capture->extra_state.date);
     return source;
 }
 
@@ -75,11 +76,11 @@ static json_t *describe_processes(const struct capture *capture)
 
         (void)json_array_append_new(
             processes,
-            json_pack("{si si so si sI sb}", "pid", (int)capture_source_inner_pid(source, process),
-                      "ppid", parent ? (int)capture_source_inner_pid(source, parent) : 0, "command",
-                      make_json_text(process->command), "threads", (int)process->threads,
-                      "rss_bytes", (json_int_t)process->rss_bytes, "cuda",
-                      (int)cuda_group_contains(&capture->gpus.group, process->pid)));
+            json_build("{si si so si sI sb}", "pid", (int)capture_source_inner_pid(source, process),
+                       "ppid", parent ? (int)capture_source_inner_pid(source, parent) : 0,
+                       "command", make_json_text(process->command), "threads",
+                       (int)process->threads, "rss_bytes", (json_int_t)process->rss_bytes, "cuda",
+                       (int)cuda_group_contains(&capture->gpus.group, process->pid)));
     }
     return processes;
 }
@@ -92,11 +93,11 @@ static json_t *describe_external_files(const struct connections *connections)
         const struct external_file *file = &connections->files[i];
 
         (void)json_array_append_new(list,
-                                    json_pack("{ss ss sb si}", "key", file->key, "kind",
-                                              file->terminal   ? "terminal"
-                                              : file->dump_key ? "socket"
-                                                               : "pipe",
-                                              "writes", (int)file->writes, "stdio", file->stdio));
+                                    json_build("{ss ss sb si}", "key", file->key, "kind",
+                                               file->terminal   ? "terminal"
+                                               : file->dump_key ? "socket"
+                                                                : "pipe",
+                                               "writes", (int)file->writes, "stdio", file->stdio));
     }
     return list;
 }
@@ -127,7 +128,7 @@ static json_t *describe_captured_workload(const struct capture *capture)
     pid_t sid = source->namespace_pid ? root->inner_sid : root->sid;
     const char *mode = source->container ? "container" : source->namespace_pid ? "own" : "host";
 
-    return json_pack(
+    return json_build(
         "{so so ss si si sb so ss so so sb sb si}", "name",
         make_json_text(workload ? workload->name : snapshot_writer_id(capture->snapshot.writer)),
         "command", describe_command(source), "mode", mode, "root", (int)root_pid, "main",
@@ -165,7 +166,7 @@ json_t *capture_describe(const struct capture *capture)
     unsigned version = capture->criu.version;
     CLEANUP(free_ptr)
     char *criu = text_format("%u.%u.%u", version / 10000, version / 100 % 100, version % 100);
-    json_t *manifest = json_pack(
+    json_t *manifest = json_build(
         "{ss so so s{ss} sO sf}", "stasis", STASIS_VERSION, "source", describe_source(capture),
         "workload", describe_captured_workload(capture), "criu", "version", criu, "phases",
         capture->phases.list, "seconds", phases_seconds(&capture->phases));

@@ -5,6 +5,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/fault.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cuda/devices.h"
 #include "cuda/gpu-memory.h"
@@ -70,9 +71,9 @@ static json_t *describe_devices(const struct cuda_group *group, const struct cud
     for (size_t i = 0; i < devices->count; i++) {
         const struct cuda_gpu *gpu = &devices->gpus[i];
 
-        (void)json_array_append_new(list, json_pack("{ss ss sI sb}", "uuid", gpu->uuid, "name",
-                                                    gpu->name, "memory", (json_int_t)gpu->memory,
-                                                    "used", (int)gpu_is_used(group, devices, i)));
+        (void)json_array_append_new(list, json_build("{ss ss sI sb}", "uuid", gpu->uuid, "name",
+                                                     gpu->name, "memory", (json_int_t)gpu->memory,
+                                                     "used", (int)gpu_is_used(group, devices, i)));
     }
     return list;
 }
@@ -86,8 +87,8 @@ static json_t *describe_memory(const struct cuda_devices *devices, pid_t pid)
         uint64_t bytes = cuda_memory_of(devices, pid, i);
 
         if (bytes > 0)
-            (void)json_array_append_new(list, json_pack("{ss sI}", "gpu", devices->gpus[i].uuid,
-                                                        "bytes", (json_int_t)bytes));
+            (void)json_array_append_new(list, json_build("{ss sI}", "gpu", devices->gpus[i].uuid,
+                                                         "bytes", (json_int_t)bytes));
     }
     return list;
 }
@@ -104,9 +105,10 @@ static json_t *describe_cuda_processes(const struct cuda_group *group,
 
         if (process)
             (void)json_array_append_new(
-                list, json_pack("{si ss so}", "pid", (int)capture_source_inner_pid(source, process),
-                                "memory_path", device_path_at(member->path)->name, "device_memory",
-                                describe_memory(devices, member->pid)));
+                list,
+                json_build("{si ss so}", "pid", (int)capture_source_inner_pid(source, process),
+                           "memory_path", device_path_at(member->path)->name, "device_memory",
+                           describe_memory(devices, member->pid)));
     }
     return list;
 }
@@ -157,9 +159,9 @@ int capture_gpus_describe(struct capture_gpus *gpus, const struct capture_source
     r = cuda_devices_probe(devices, error);
     if (r < 0)
         return r;
-    gpus->description = json_pack("{ss so so}", "driver", devices->driver_version, "gpus",
-                                  describe_devices(&gpus->group, devices), "processes",
-                                  describe_cuda_processes(&gpus->group, devices, source));
+    gpus->description = json_build("{ss so so}", "driver", devices->driver_version, "gpus",
+                                   describe_devices(&gpus->group, devices), "processes",
+                                   describe_cuda_processes(&gpus->group, devices, source));
     fill_preflight_request(&gpus->group, devices, preflight);
     record_gpus_with_memory(gpus, devices);
     gpus->memory = preflight->device_memory;

@@ -2,6 +2,7 @@
 #include "capture/group.h"
 
 #include "basic/clock.h"
+#include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "capture/steps.h"
@@ -62,7 +63,7 @@ static int exchange_with_group(const struct capture *capture, json_t *value, jso
 int capture_group_begin(struct capture *capture, struct error *error)
 {
     const struct capture_request *request = capture->request;
-    json_auto_t *own = json_pack(
+    json_auto_t *own = json_build(
         "{ss s[bbi]}", "version", snapshot_writer_version(capture->snapshot.writer), "options",
         capture->source.container != NULL, (int)request->leave_running, (int)request->tcp);
     struct capture_group *group = &capture->group;
@@ -84,9 +85,9 @@ int capture_group_begin(struct capture *capture, struct error *error)
                              rank);
         (void)json_array_append_new(versions, json_string(json_member_text(other, "version")));
     }
-    group->record = json_pack("{ss si ss sO}", "name", capture->request->group, "rank",
-                              (int)capture->request->member.rank, "session",
-                              group_session_id(group->session), "versions", versions);
+    group->record = json_build("{ss si ss sO}", "name", capture->request->group, "rank",
+                               (int)capture->request->member.rank, "session",
+                               group_session_id(group->session), "versions", versions);
     return group->record ? 0
                          : error_set(error, "out-of-memory", ENOMEM, "Can't describe the group");
 }

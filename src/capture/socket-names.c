@@ -12,6 +12,7 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "criu/sockets/image.h"
 #include "proc/socket-file.h"
@@ -149,11 +150,11 @@ static int rename_accepted(struct saved_sockets *saved, const char *before, cons
 
 static void add_socket_names(json_t *names, const struct socket_file *file)
 {
-    json_t *entry = json_pack("{ss}", "unix", file->names[0]);
+    json_t *entry = json_build("{so}", "unix", json_build_name(file->names[0]));
     json_t *also = json_array();
 
     for (size_t i = 1; i < file->count; i++)
-        (void)json_array_append_new(also, json_string(file->names[i]));
+        (void)json_array_append_new(also, json_build_name(file->names[i]));
     if (json_array_size(also) > 0)
         (void)json_object_set(entry, "also", also);
     json_decref(also);

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/container-choice.h"
 #include "cli/exit-status.h"
@@ -71,11 +73,27 @@ static int command_exit_status(const struct invocation *invocation, int result,
     return STATUS_ATTACHED_FAILED;
 }
 
+static int check_directory_name(const char *path, struct error *error)
+{
+    CLEANUP(free_ptr) char *text = text_to_utf8(path);
+
+    return text_equal(text, path)
+               ? 0
+               : error_set(error, "text-not-utf8", 0, "Can't use the directory %s", path);
+}
+
 static int call_handler(const struct invocation *invocation, struct error *error)
 {
+    int r;
+
     if (invocation->command->needs_root && geteuid() != 0)
         return error_set(error, "not-root", EPERM, "'%s' needs root", invocation->command->name);
-    return invocation->command->handler(invocation, error);
+    r = check_directory_name(invocation->root, error);
+    if (r == 0)
+        r = check_directory_name(invocation->store, error);
+    if (r == 0)
+        r = invocation->command->handler(invocation, error);
+    return r == 0 ? json_build_check(error) : r;
 }
 
 static int run_command(struct invocation *invocation)

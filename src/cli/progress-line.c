@@ -10,6 +10,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/output.h"
 
@@ -131,7 +132,7 @@ static void on_phase_begin(struct reporter *reporter, const char *name)
     if (line->mode == PROGRESS_LINE)
         draw_line(line);
     else if (line->mode == PROGRESS_JSON)
-        emit_json(line, json_pack("{s:s, s:o}", "event", "phase-begin", "phase", json_text(name)));
+        emit_json(line, json_build("{s:s, s:o}", "event", "phase-begin", "phase", json_text(name)));
 }
 
 static void print_completed_phase(struct progress_line *line, const struct phase *phase,
@@ -155,9 +156,9 @@ static void on_phase_end(struct reporter *reporter, double seconds)
     if (line->depth == 0)
         return;
     if (phase && line->mode == PROGRESS_JSON)
-        emit_json(line, json_pack("{s:s, s:o, s:f, s:I}", "event", "phase-end", "phase",
-                                  json_text(phase->name), "seconds", seconds, "bytes",
-                                  (json_int_t)phase->done));
+        emit_json(line, json_build("{s:s, s:o, s:f, s:I}", "event", "phase-end", "phase",
+                                   json_text(phase->name), "seconds", seconds, "bytes",
+                                   (json_int_t)phase->done));
     else if (phase)
         print_completed_phase(line, phase, seconds);
     if (phase)
@@ -184,9 +185,9 @@ static void on_bytes(struct reporter *reporter, uint64_t done, uint64_t total)
     if (line->mode == PROGRESS_LINE)
         draw_line(line);
     else
-        emit_json(line, json_pack("{s:s, s:o, s:I, s:I}", "event", "bytes", "phase",
-                                  json_text(phase->name), "done", (json_int_t)done, "total",
-                                  (json_int_t)total));
+        emit_json(line, json_build("{s:s, s:o, s:I, s:I}", "event", "bytes", "phase",
+                                   json_text(phase->name), "done", (json_int_t)done, "total",
+                                   (json_int_t)total));
 }
 
 static void on_note(struct reporter *reporter, const char *message)
@@ -195,7 +196,7 @@ static void on_note(struct reporter *reporter, const char *message)
 
     (void)json_array_append_new(line->notes, json_text(message));
     if (line->mode == PROGRESS_JSON) {
-        emit_json(line, json_pack("{s:s, s:o}", "event", "note", "message", json_text(message)));
+        emit_json(line, json_build("{s:s, s:o}", "event", "note", "message", json_text(message)));
         return;
     }
     progress_line_clear(line);

@@ -6,6 +6,7 @@
 
 #include "basic/catalogue.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/output.h"
 
@@ -36,9 +37,9 @@ json_t *finding_to_json(const char *code, const char *level, const char *message
 {
     const struct catalogue_entry *entry = catalogue_find(code);
 
-    return json_pack("{s:s, s:s, s:o, s:s?, s:s?}", "code", code, "level", level, "message",
-                     json_text(message), "why", entry ? entry->why : NULL, "cure",
-                     entry ? entry->cure : NULL);
+    return json_build("{s:s, s:s, s:o, s:s?, s:s?}", "code", code, "level", level, "message",
+                      json_text(message), "why", entry ? entry->why : NULL, "cure",
+                      entry ? entry->cure : NULL);
 }
 
 /* The catalogue names no command in the remedy of "usage". The caller frees the text. */
@@ -70,10 +71,10 @@ static void report_json(const struct error *error, const struct catalogue_entry 
 {
     const char *message = error->message ? error->message : "failed";
     json_t *object =
-        json_pack("{s:s, s:o, s:s?, s:s?}", "code", error->code ? error->code : "system", "message",
-                  json_text(message), "why", entry ? entry->why : NULL, "cure", cure);
+        json_build("{s:s, s:o, s:s?, s:s?}", "code", error->code ? error->code : "system",
+                   "message", json_text(message), "why", entry ? entry->why : NULL, "cure", cure);
 
-    print_json_object(stdout, json_pack("{s:o}", "error", object));
+    print_json_object(stdout, json_build("{s:o}", "error", object));
 }
 
 void error_report(const struct error *error, const char *command, bool json)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "container/record.h"
 #include "container/runtime.h"
@@ -176,14 +177,14 @@ int container_missing_error(const struct buffer *searched, const char *text, str
 json_t *container_facts(const struct container *container)
 {
     json_t *facts =
-        json_pack("{ss* ss* ss* ss* ss* ss* sO*}", "id", container->id, "name", container->name,
-                  "image", container->image, "image_digest", container->image_digest, "image_id",
-                  container->image_id, "runtime", container->runtime, "labels", container->labels);
+        json_build("{ss* ss* ss* ss* ss* ss* sO*}", "id", container->id, "name", container->name,
+                   "image", container->image, "image_digest", container->image_digest, "image_id",
+                   container->image_id, "runtime", container->runtime, "labels", container->labels);
 
     if (container->pod_name)
         (void)json_object_set_new(facts, "pod",
-                                  json_pack("{ss* ss* ss*}", "name", container->pod_name,
-                                            "namespace", container->pod_namespace, "uid",
-                                            container->pod_uid));
+                                  json_build("{ss* ss* ss*}", "name", container->pod_name,
+                                             "namespace", container->pod_namespace, "uid",
+                                             container->pod_uid));
     return facts;
 }

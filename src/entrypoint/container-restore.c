@@ -15,6 +15,7 @@
 #include "basic/error-json.h"
 #include "basic/installation.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "container/own.h"
 #include "restore/container/restore.h"
@@ -123,7 +124,7 @@ static int report_restore_error(const struct error *error)
 {
     const char *code = error->code ? error->code : "system";
     const struct catalogue_entry *entry = catalogue_find(code);
-    json_t *failure = json_object(), *object = json_pack("{so}", "error", failure);
+    json_t *failure = json_object(), *object = json_build("{so}", "error", failure);
     CLEANUP(free_ptr) char *text = NULL;
 
     error_to_json(error, failure);

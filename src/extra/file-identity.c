@@ -3,13 +3,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/digest.h"
 #include "extra/kept-files.h"
@@ -53,12 +53,8 @@ static json_t *describe_file_time(const struct timespec *time)
 
 json_t *file_identity_new(const char *path, const struct stat *st)
 {
-    CLEANUP(free_ptr) char *text = text_to_utf8(path);
-    CLEANUP(free_ptr)
-    char *bytes = text_equal(text, path) ? NULL : text_encode_hex(path, strlen(path));
-
-    return json_pack("{ss ss* sI so}", "path", text, "path_hex", bytes, "size",
-                     (json_int_t)st->st_size, "modified", describe_file_time(&st->st_mtim));
+    return json_build("{so sI so}", "path", json_build_name(path), "size", (json_int_t)st->st_size,
+                      "modified", describe_file_time(&st->st_mtim));
 }
 
 /* Numbers of inodes are used again, but no program can set the time of their last change. */
@@ -130,11 +126,7 @@ json_t *file_identities_read(const struct file_identities_request *request)
 /* Describes the file that has the name of `saved` now. NULL: there is none. */
 static json_t *read_current_identity(const json_t *saved, int root, off_t *budget)
 {
-    const char *hex = json_string_value(json_object_get(saved, "path_hex"));
-    char bytes[PATH_MAX] = {0};
-    const char *path = text_decode_hex(hex, bytes, sizeof bytes - 1) > 0
-                           ? bytes
-                           : json_string_value(json_object_get(saved, "path"));
+    CLEANUP(free_ptr) char *path = json_read_name(json_object_get(saved, "path"));
     struct stat st;
     CLEANUP(close_fd) int fd = find_regular_file(root, path, &st);
     json_t *identity;
@@ -183,7 +175,7 @@ int file_identities_check(const json_t *list, int root, bool append_output, char
         const json_t *saved = json_array_get(list, i);
         bool output = json_is_true(json_object_get(saved, "output")), refused = false;
         json_t *now = output && append_output ? NULL : read_current_identity(saved, root, &budget);
-        const char *path = json_string_value(json_object_get(now, "path"));
+        CLEANUP(free_ptr) char *path = json_read_name(json_object_get(now, "path"));
         const char *change = now ? find_file_change(saved, now, &refused) : NULL;
 
         if (change && refused)

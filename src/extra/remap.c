@@ -11,6 +11,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "criu/images/images.h"
@@ -87,7 +88,7 @@ static json_t *choose_names(const struct remap_request *request, char **names)
         kept = find_sibling(request->prefix, *name);
         if (!kept)
             kept = find_unused_name(request, *name);
-        (void)json_array_append_new(list, json_pack("{ss ss}", "path", *name, "kept", kept));
+        (void)json_array_append_new(list, json_build("{ss ss}", "path", *name, "kept", kept));
     }
     return list;
 }

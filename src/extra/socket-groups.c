@@ -14,6 +14,7 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "proc/parse.h"
@@ -139,7 +140,7 @@ int socket_groups_read(int fd, int family, const struct multicast_groups *groups
             return -EOPNOTSUPP;
         (void)inet_ntop(group->family, &group->address, text, sizeof text);
         (void)json_array_append_new(list,
-                                    json_pack("{ss ss}", "group", text, "interface", group->name));
+                                    json_build("{ss ss}", "group", text, "interface", group->name));
     }
     return 0;
 }

@@ -10,6 +10,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 
 /* Opens the directory of a name from the manifest, which is untrusted: symbolic links in it can't
@@ -61,10 +62,10 @@ int socket_links_make(const json_t *names, int root, struct error *error)
 {
     for (size_t i = 0; i < json_array_size(names); i++) {
         const json_t *entry = json_array_get(names, i), *also = json_object_get(entry, "also");
-        const char *path = json_string_value(json_object_get(entry, "unix"));
+        CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "unix"));
 
         for (size_t k = 0; path && k < json_array_size(also); k++) {
-            const char *other = json_string_value(json_array_get(also, k));
+            CLEANUP(free_ptr) char *other = json_read_name(json_array_get(also, k));
             const char *first = NULL, *name = NULL;
             CLEANUP(close_fd) int from = open_socket_parent(root, path, &first);
             CLEANUP(close_fd) int to = other ? open_socket_parent(root, other, &name) : -EINVAL;

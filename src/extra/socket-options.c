@@ -16,6 +16,7 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/error-packet.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/helper.h"
 #include "extra/enter.h"
@@ -396,8 +397,8 @@ int socket_reading_add(struct socket_reading *reading, const struct process *own
                          lost);
     if (json_object_size(values) > 0 || json_array_size(groups) > 0)
         (void)json_array_append_new(reading->list,
-                                    json_pack("{si si sO sO}", "pid", (int)owner->inner_pid, "fd",
-                                              fd, "options", values, "groups", groups));
+                                    json_build("{si si sO sO}", "pid", (int)owner->inner_pid, "fd",
+                                               fd, "options", values, "groups", groups));
     return 0;
 }
 

@@ -8,6 +8,7 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cuda/gpu.h"
 
@@ -93,7 +94,7 @@ static json_t *access_to_json(const struct device_objects *objects)
     for (uint32_t gpu = 0; gpu < objects->header.gpu_count; gpu++) {
         for (uint32_t reader = 0; reader < objects->header.gpu_count; reader++) {
             if (reader < VAULT_ACCESS_GPUS && (readers[gpu] >> reader & 1))
-                (void)json_array_append_new(pairs, json_pack("[i, i]", (int)reader, (int)gpu));
+                (void)json_array_append_new(pairs, json_build("[i, i]", (int)reader, (int)gpu));
         }
     }
     return pairs;
@@ -116,11 +117,11 @@ json_t *device_objects_to_json(const struct device_objects *objects)
         while (i + equal < objects->header.count && object->gpu == objects->list[i + equal].gpu &&
                object->size == objects->list[i + equal].size)
             equal++;
-        (void)json_array_append_new(list, json_pack("[i, I, I]", (int)object->gpu,
-                                                    (json_int_t)object->size, (json_int_t)equal));
+        (void)json_array_append_new(list, json_build("[i, I, I]", (int)object->gpu,
+                                                     (json_int_t)object->size, (json_int_t)equal));
     }
-    return json_pack("{s:o, s:o, s:o}", "gpus", gpus, "objects", list, "access",
-                     access_to_json(objects));
+    return json_build("{s:o, s:o, s:o}", "gpus", gpus, "objects", list, "access",
+                      access_to_json(objects));
 }
 
 static int read_gpus(const json_t *json, struct vault_header *header, struct error *error)

@@ -8,6 +8,7 @@
 #include "basic/file.h"
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/helper.h"
 #include "gpumem/gpu.h"
@@ -405,9 +406,9 @@ static json_t *describe_shared_objects(const struct device_save *save, size_t pr
         if (entry->process == process &&
             shared_objects_original(save->shared_objects, entry->process, entry->object))
             (void)json_array_append_new(same,
-                                        json_pack("[i, i, i]", (int)entry->object,
-                                                  (int)save->processes[entry->of_process].inner,
-                                                  (int)entry->of_object));
+                                        json_build("[i, i, i]", (int)entry->object,
+                                                   (int)save->processes[entry->of_process].inner,
+                                                   (int)entry->of_object));
     }
     if (json_array_size(same) > 0)
         (void)json_object_set(json, "same", same);

@@ -2,6 +2,7 @@
 #include "group/connections.h"
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "criu/sockets/image.h"
@@ -23,12 +24,12 @@ static int add_connection_end(int images, const struct saved_socket *socket, jso
     /* "peer" is the key of the other end. CRIU's send sequence is that of the end of the send
      * queue, which has all unacknowledged bytes, the unsent ones last. */
     r = json_object_set_new(ends, key,
-                            json_pack("{ss++ sI ss sI sI sI}", "peer", remote, " ", local, "inode",
-                                      (json_int_t)inode, "address", address, "acknowledged",
-                                      (json_int_t)(stream->send_sequence - stream->send_length),
-                                      "sent",
-                                      (json_int_t)(stream->send_sequence - stream->unsent_length),
-                                      "received", (json_int_t)stream->receive_sequence));
+                            json_build("{ss++ sI ss sI sI sI}", "peer", remote, " ", local, "inode",
+                                       (json_int_t)inode, "address", address, "acknowledged",
+                                       (json_int_t)(stream->send_sequence - stream->send_length),
+                                       "sent",
+                                       (json_int_t)(stream->send_sequence - stream->unsent_length),
+                                       "received", (json_int_t)stream->receive_sequence));
     criu__tcp_stream__free_unpacked(stream, NULL);
     return r < 0 ? error_set(error, "out-of-memory", ENOMEM, "Can't list the connections") : 0;
 }
@@ -91,8 +92,8 @@ int group_connections_match(const json_t *lists, unsigned rank, json_t **ret_con
                     key);
             (void)json_array_append_new(
                 connections,
-                json_pack("{sO? sO? si}", "inode", json_object_get(end, "inode"), "address",
-                          json_object_get(end, "address"), "member", (int)member));
+                json_build("{sO? sO? si}", "inode", json_object_get(end, "inode"), "address",
+                           json_object_get(end, "address"), "member", (int)member));
             break;
         }
     }

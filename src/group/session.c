@@ -23,6 +23,7 @@
 #include "basic/clock.h"
 #include "basic/file.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/leaf.h"
 #include "basic/text.h"
@@ -328,7 +329,7 @@ void group_leave(struct group *group, const struct error *failure)
         message = text_to_utf8(failure->message);
     (void)json_object_set_new(
         group->state, "left",
-        json_pack("{ss* ss*}", "code", failure ? failure->code : NULL, "message", message));
+        json_build("{ss* ss*}", "code", failure ? failure->code : NULL, "message", message));
     /* Without `own`, the file may belong to a newer session and must not be overwritten. If the
      * write fails, a missing file also shows the others that this member has gone. */
     if (own && write_own_state(group, NULL) < 0)

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "image/extent-writer.h"
 #include "image/layout.h"
@@ -201,10 +202,10 @@ json_t *bulk_writer_json(const struct bulk_writer *writer)
             (void)json_object_set_new(memory, extent_kind_name(kind),
                                       json_integer((json_int_t)writer->totals.kinds[kind]));
     }
-    return json_pack("{s:s, s:o, s:I, s:o, s:I, s:I}", "index", BULK_INDEX, "shards", shards,
-                     "extents", (json_int_t)writer->totals.extents, "memory", memory, "zero",
-                     (json_int_t)writer->totals.zero, "saved_by_compression",
-                     (json_int_t)writer->totals.saved);
+    return json_build("{s:s, s:o, s:I, s:o, s:I, s:I}", "index", BULK_INDEX, "shards", shards,
+                      "extents", (json_int_t)writer->totals.extents, "memory", memory, "zero",
+                      (json_int_t)writer->totals.zero, "saved_by_compression",
+                      (json_int_t)writer->totals.saved);
 }
 
 void bulk_writer_free(struct bulk_writer *writer)

@@ -12,6 +12,7 @@
 #include "basic/cleanup.h"
 #include "basic/fault.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/file.h"
 #include "copy/helper.h"
@@ -329,7 +330,7 @@ json_t *seal_files_json(const struct seal *seal)
         const struct sealed_file *file = &seal->files[i];
         char sum[DIGEST_HEX_LENGTH + 1];
         json_t *entry =
-            json_pack("{s:s, s:I}", "path", file->path, "bytes", (json_int_t)file->stat.st_size);
+            json_build("{s:s, s:I}", "path", file->path, "bytes", (json_int_t)file->stat.st_size);
 
         digest_to_hex(&file->digest, sum);
         /* The index has a checksum for each extent of a shard, so the file needs none. */

@@ -14,6 +14,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "http/base64.h"
 #include "http/printable.h"
@@ -107,9 +108,9 @@ static int read_cluster(const json_t *cluster, const char *directory, json_t **r
                         struct error *error)
 {
     json_auto_t *information =
-        json_pack("{ss* ss* sb}", "server", kube_text(cluster, "server"), "tls-server-name",
-                  kube_text(cluster, "tls-server-name"), "insecure-skip-tls-verify",
-                  text_equal(kube_text(cluster, "insecure-skip-tls-verify"), "true"));
+        json_build("{ss* ss* sb}", "server", kube_text(cluster, "server"), "tls-server-name",
+                   kube_text(cluster, "tls-server-name"), "insecure-skip-tls-verify",
+                   text_equal(kube_text(cluster, "insecure-skip-tls-verify"), "true"));
     int r = read_authority(cluster, directory, information, error);
 
     if (r == 0)
@@ -158,8 +159,8 @@ static int become_plugin(void *context)
     const struct child_program program = {.arguments = plugin->arguments, .output = start->output};
     bool asks = !plugin->never_asks && isatty(STDIN_FILENO);
     json_t *request =
-        json_pack("{ss ss s{sb sO*}}", "apiVersion", plugin->api_version, "kind", "ExecCredential",
-                  "spec", "interactive", asks, "cluster", plugin->cluster);
+        json_build("{ss ss s{sb sO*}}", "apiVersion", plugin->api_version, "kind", "ExecCredential",
+                   "spec", "interactive", asks, "cluster", plugin->cluster);
     char *text = json_dumps(request, JSON_COMPACT);
     size_t i;
     json_t *variable;

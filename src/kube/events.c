@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "http/printable.h"
 #include "kube/errors.h"
@@ -144,7 +145,7 @@ static char *event_json(const struct kube_recorder *recorder, const struct recor
                         const char *reason, const char *message)
 {
     CLEANUP(free_ptr) char *now = kube_time(event->last_date);
-    json_t *body = json_pack(
+    json_t *body = json_build(
         "{s:s,s:s,s:{s:s,s:s},s:o,s:s,s:s,s:s,s:{s:s,s:s},s:s,s:s,s:s}", "apiVersion", "v1", "kind",
         "Event", "metadata", "name", event->name, "namespace", event->namespace, "involvedObject",
         involved_object(involved), "reason", reason, "message", message, "type",
@@ -299,7 +300,7 @@ static void send_new(struct kube_recorder *recorder, const struct recorded_event
 static void send_count(struct kube_recorder *recorder, const struct recorded_event *event,
                        const char *last)
 {
-    json_t *body = json_pack("{s:i,s:s}", "count", (int)event->count, "lastTimestamp", last);
+    json_t *body = json_build("{s:i,s:s}", "count", (int)event->count, "lastTimestamp", last);
     CLEANUP(free_ptr)
     char *path = kube_path(&kube_events, event->namespace, event->name, NULL);
     const struct kube_request request = {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/errors.h"
 #include "kube/object.h"
@@ -160,10 +161,10 @@ static json_t *make_spec(struct kube_lease *lease)
         free(lease->acquired);
         lease->acquired = text_copy(now);
     }
-    return json_pack("{s:s,s:i,s:s,s:s,s:I}", "holderIdentity", lease->holder,
-                     "leaseDurationSeconds", (int)lease->options.duration_sec, "acquireTime",
-                     lease->acquired, "renewTime", now, "leaseTransitions",
-                     (json_int_t)lease->transitions + !lease->is_acquired);
+    return json_build("{s:s,s:i,s:s,s:s,s:I}", "holderIdentity", lease->holder,
+                      "leaseDurationSeconds", (int)lease->options.duration_sec, "acquireTime",
+                      lease->acquired, "renewTime", now, "leaseTransitions",
+                      (json_int_t)lease->transitions + !lease->is_acquired);
 }
 
 static void lease_send_write(struct kube_lease *lease, const struct kube_request *request)
@@ -175,9 +176,9 @@ static void lease_send_write(struct kube_lease *lease, const struct kube_request
 
 static void lease_create(struct kube_lease *lease)
 {
-    json_t *body = json_pack("{s:s,s:s,s:{s:s,s:s},s:o}", "apiVersion", "coordination.k8s.io/v1",
-                             "kind", "Lease", "metadata", "name", lease->name, "namespace",
-                             lease->namespace, "spec", make_spec(lease));
+    json_t *body = json_build("{s:s,s:s,s:{s:s,s:s},s:o}", "apiVersion", "coordination.k8s.io/v1",
+                              "kind", "Lease", "metadata", "name", lease->name, "namespace",
+                              lease->namespace, "spec", make_spec(lease));
     const struct kube_request request = {.method = "POST",
                                          .path = lease->collection,
                                          .body = body,
@@ -194,8 +195,8 @@ static void lease_create(struct kube_lease *lease)
 /* The server refuses the write if the lease has changed since it was read. */
 static void lease_take_over(struct kube_lease *lease)
 {
-    json_t *body = json_pack("{s:{s:s},s:o}", "metadata", "resourceVersion", lease->version, "spec",
-                             make_spec(lease));
+    json_t *body = json_build("{s:{s:s},s:o}", "metadata", "resourceVersion", lease->version,
+                              "spec", make_spec(lease));
     const struct kube_request request = {.method = "PATCH",
                                          .path = lease->path,
                                          .content_type = KUBE_MERGE_PATCH,
@@ -351,8 +352,8 @@ void kube_lease_release(struct kube_lease *lease, void (*released)(void *context
         return;
     }
     /* An empty holder means that the next instance can acquire the lease immediately. */
-    body = json_pack("{s:{s:s},s:{s:s,s:i}}", "metadata", "resourceVersion", lease->version, "spec",
-                     "holderIdentity", "", "leaseDurationSeconds", 1);
+    body = json_build("{s:{s:s},s:{s:s,s:i}}", "metadata", "resourceVersion", lease->version,
+                      "spec", "holderIdentity", "", "leaseDurationSeconds", 1);
     request.body = body;
     kube_send(lease->client, &request, receive_released, lease, &lease->handle);
     json_decref(body);

@@ -19,6 +19,7 @@
 #include "basic/fault.h"
 #include "basic/file.h"
 #include "basic/ipc.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "nsrestore/plan.h"
 #include "nsrestore/reaper.h"
@@ -186,9 +187,9 @@ static void remove_restored_processes(struct nsrestore *self)
 
 static void print_result(const struct nsrestore *self, const struct error *error)
 {
-    json_t *object =
-        json_pack("{sb sI sI}", "restored", (int)self->released, "mount_namespace",
-                  (json_int_t)self->target.mount_inode, "processes_ended", (json_int_t)self->ended);
+    json_t *object = json_build("{sb sI sI}", "restored", (int)self->released, "mount_namespace",
+                                (json_int_t)self->target.mount_inode, "processes_ended",
+                                (json_int_t)self->ended);
     CLEANUP(free_ptr) char *text = NULL;
 
     if (error->code) {

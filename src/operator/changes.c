@@ -5,6 +5,7 @@
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/update.h"
 
@@ -90,14 +91,14 @@ void changes_status(struct changes *changes, const struct kube_resource *resourc
                     const json_t *object, json_t *status)
 {
     add_change(changes, CHANGE_STATUS, "status", resource, object)->body =
-        json_pack("{so}", "status", status);
+        json_build("{so}", "status", status);
 }
 
 void changes_remove(struct changes *changes, const struct kube_resource *resource,
                     const char *namespace, const char *name, const char *uid)
 {
     json_auto_t *object =
-        json_pack("{s{ss ss ss}}", "metadata", "namespace", namespace, "name", name, "uid", uid);
+        json_build("{s{ss ss ss}}", "metadata", "namespace", namespace, "name", name, "uid", uid);
 
     (void)add_change(changes, CHANGE_REMOVE, "remove", resource, object);
 }
@@ -107,8 +108,8 @@ void changes_event(struct changes *changes, const json_t *object, enum kube_even
 {
     struct change *change = add_change(changes, CHANGE_EVENT, reason, NULL, object);
 
-    change->body = json_pack("{ss ss}", "kind", kube_text(object, "kind"), "apiVersion",
-                             kube_text(object, "apiVersion"));
+    change->body = json_build("{ss ss}", "kind", kube_text(object, "kind"), "apiVersion",
+                              kube_text(object, "apiVersion"));
     change->type = type;
     change->reason = text_copy(reason);
     change->message = text_copy(message);
@@ -166,8 +167,8 @@ static void send_remove(struct changes *changes, const struct change *change)
     /* By default, the pods of a deleted Job would stay. The uid protects a newer object of the same
      * name. */
     json_auto_t *options =
-        json_pack("{ss ss ss s{ss}}", "kind", "DeleteOptions", "apiVersion", "v1",
-                  "propagationPolicy", "Background", "preconditions", "uid", change->uid);
+        json_build("{ss ss ss s{ss}}", "kind", "DeleteOptions", "apiVersion", "v1",
+                   "propagationPolicy", "Background", "preconditions", "uid", change->uid);
     const struct kube_request request = {.method = "DELETE", .path = path, .body = options};
 
     kube_send(changes->client, &request, on_answer, changes, &changes->handle);

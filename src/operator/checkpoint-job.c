@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/object.h"
 #include "operator/checkpoint.h"
@@ -53,7 +54,7 @@ static json_t *prepare_template(const json_t *object, const char *id,
                                     .claim = settings->claim,
                                     .base_path = settings->base_path};
     json_auto_t *template = json_deep_copy(kube_get(job, "podTemplateSpec"));
-    json_auto_t *annotations = json_pack(
+    json_auto_t *annotations = json_build(
         "{s{s{ss ss*}}}", "metadata", "annotations", ANNOTATION_CHECKPOINT_NAME, kube_name(object),
         ANNOTATION_REHEARSE, kube_annotation(object, ANNOTATION_REHEARSE));
 
@@ -79,9 +80,9 @@ json_t *checkpoint_job(const json_t *object, const struct operator_settings *set
      * then. */
     (void)json_object_del(json_object_get(job, "spec"), "ttlSecondsAfterFinished");
     (void)json_object_set_new(json_object_get(job, "metadata"), "ownerReferences",
-                              json_pack("[{ss ss ss ss sb}]", "apiVersion", dynamo_checkpoints.api,
-                                        "kind", "DynamoCheckpoint", "name", kube_name(object),
-                                        "uid", kube_uid(object), "controller", 1));
+                              json_build("[{ss ss ss ss sb}]", "apiVersion", dynamo_checkpoints.api,
+                                         "kind", "DynamoCheckpoint", "name", kube_name(object),
+                                         "uid", kube_uid(object), "controller", 1));
     return job;
 }
 
@@ -106,11 +107,11 @@ int64_t checkpoint_job_end(const json_t *job)
 
 json_t *checkpoint_claim(const struct operator_settings *settings, const char *namespace)
 {
-    return json_pack("{ss ss s{ss ss s{ss ss ss}} s{s[s] s{s{ss}} ss*}}", "apiVersion", "v1",
-                     "kind", "PersistentVolumeClaim", "metadata", "name", settings->claim,
-                     "namespace", namespace, "labels", "app.kubernetes.io/name", "dynamo",
-                     "app.kubernetes.io/component", "checkpoint-storage",
-                     "app.kubernetes.io/managed-by", "dynamo-operator", "spec", "accessModes",
-                     settings->claim_mode, "resources", "requests", "storage", settings->claim_size,
-                     "storageClassName", settings->claim_class);
+    return json_build("{ss ss s{ss ss s{ss ss ss}} s{s[s] s{s{ss}} ss*}}", "apiVersion", "v1",
+                      "kind", "PersistentVolumeClaim", "metadata", "name", settings->claim,
+                      "namespace", namespace, "labels", "app.kubernetes.io/name", "dynamo",
+                      "app.kubernetes.io/component", "checkpoint-storage",
+                      "app.kubernetes.io/managed-by", "dynamo-operator", "spec", "accessModes",
+                      settings->claim_mode, "resources", "requests", "storage",
+                      settings->claim_size, "storageClassName", settings->claim_class);
 }

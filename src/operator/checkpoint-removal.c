@@ -2,6 +2,7 @@
 #include "operator/checkpoint-removal.h"
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "operator/checkpoint-job.h"
 #include "operator/finalizers.h"
@@ -28,9 +29,9 @@ json_t *checkpoint_finalizers(const json_t *object, bool with)
 
 static void remove_finalizer(struct plan *plan)
 {
-    changes_patch(
-        plan->changes, &dynamo_checkpoints, plan->object,
-        json_pack("{s{so}}", "metadata", "finalizers", checkpoint_finalizers(plan->object, false)));
+    changes_patch(plan->changes, &dynamo_checkpoints, plan->object,
+                  json_build("{s{so}}", "metadata", "finalizers",
+                             checkpoint_finalizers(plan->object, false)));
 }
 
 /* Deletes a running checkpoint Job first. Otherwise, its snapshot could be completed after the

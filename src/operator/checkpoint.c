@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/update.h"
 #include "operator/checkpoint-job.h"
@@ -67,7 +68,7 @@ bool checkpoint_is_settled(const json_t *object)
 /* `more`: further members of the status, or NULL; takes ownership. */
 static void set_phase(struct plan *plan, const char *phase, const char *message, json_t *more)
 {
-    json_t *status = json_pack("{ss ss}", "phase", phase, "message", message);
+    json_t *status = json_build("{ss ss}", "phase", phase, "message", message);
 
     if (more) {
         (void)json_object_update(status, more);
@@ -100,8 +101,8 @@ static json_t *make_condition(const struct plan *plan, const char *type, bool st
 {
     CLEANUP(free_ptr) char *now = kube_time(plan->now_usec);
 
-    return json_pack("{ss ss ss ss ss}", "type", type, "status", status ? "True" : "False",
-                     "reason", reason, "message", "", "lastTransitionTime", now);
+    return json_build("{ss ss ss ss ss}", "type", type, "status", status ? "True" : "False",
+                      "reason", reason, "message", "", "lastTransitionTime", now);
 }
 
 /* Records the id, which must never change, and the name of the Job before it is created. So after
@@ -126,8 +127,8 @@ static void begin_checkpoint(struct plan *plan, const struct operator_settings *
     }
     /* The empty list and the null remove the results of an earlier version from the status. */
     set_phase(plan, "Pending", "",
-              json_pack("{ss ss ss s[] sn}", "checkpointID", id, "identityHash", id, "jobName",
-                        job_name, "conditions", "createdAt"));
+              json_build("{ss ss ss s[] sn}", "checkpointID", id, "identityHash", id, "jobName",
+                         job_name, "conditions", "createdAt"));
 }
 
 /* Checks that the volume claim exists, or plans to create it. */
@@ -178,7 +179,7 @@ static void set_creating(struct plan *plan)
 {
     set_phase(
         plan, "Creating", "",
-        json_pack("{s[o]}", "conditions", make_condition(plan, "JobCreated", true, "JobCreated")));
+        json_build("{s[o]}", "conditions", make_condition(plan, "JobCreated", true, "JobCreated")));
 }
 
 static void plan_pending(struct plan *plan, const struct checkpoint_facts *facts)
@@ -247,9 +248,10 @@ static void set_ready(struct plan *plan, const struct checkpoint_facts *facts)
     CLEANUP(free_ptr) char *location = text_format("%s/%s", facts->settings->base_path, id);
 
     set_phase(plan, "Ready", "",
-              json_pack("{ss ss ss s[oo]}", "createdAt", now, "location", location, "storageType",
-                        "pvc", "conditions", make_condition(plan, "JobCreated", true, "JobCreated"),
-                        make_condition(plan, "JobCompleted", true, "JobSucceeded")));
+              json_build("{ss ss ss s[oo]}", "createdAt", now, "location", location, "storageType",
+                         "pvc", "conditions",
+                         make_condition(plan, "JobCreated", true, "JobCreated"),
+                         make_condition(plan, "JobCompleted", true, "JobSucceeded")));
     changes_event(plan->changes, plan->object, KUBE_EVENT_NORMAL, "CheckpointReady",
                   "The agent has confirmed the contents of the checkpoint");
 }
@@ -267,8 +269,8 @@ static void plan_refused(struct plan *plan, const struct checkpoint_pod *pod)
         /* Plans keep no state, so the time of this condition records when the wait began. */
         plan->again_usec = REASON_USEC;
         set_phase(plan, "Creating", "The agent could not save the pod",
-                  json_pack("{s[o]}", "conditions",
-                            make_condition(plan, "JobCompleted", false, "JobFailed")));
+                  json_build("{s[o]}", "conditions",
+                             make_condition(plan, "JobCompleted", false, "JobFailed")));
     } else if (plan->now_usec - since_usec < REASON_USEC) {
         plan->again_usec = REASON_USEC;
     } else {
@@ -339,7 +341,7 @@ static void allow_job_deletion(struct plan *plan, const char *name)
         return;
     changes_patch(
         plan->changes, &kube_jobs, job,
-        json_pack("{s{si}}", "spec", "ttlSecondsAfterFinished", (int)CHECKPOINT_JOB_KEEP_SEC));
+        json_build("{s{si}}", "spec", "ttlSecondsAfterFinished", (int)CHECKPOINT_JOB_KEEP_SEC));
 }
 
 void checkpoint_plan(struct plan *plan, const struct checkpoint_facts *facts)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/object.h"
 #include "operator/shared-memory.h"
@@ -86,7 +87,7 @@ static json_t *main_container(json_t *spec)
 
     if (container)
         return container;
-    (void)json_array_insert_new(containers, 0, json_pack("{ss}", "name", MAIN));
+    (void)json_array_insert_new(containers, 0, json_build("{ss}", "name", MAIN));
     return json_array_get(containers, 0);
 }
 
@@ -125,7 +126,7 @@ static void add_shell(json_t *container)
 
     if (!json_object_get(container, "command") && json_array_size(arguments) == 1 &&
         strchr(line ? line : "", ' '))
-        (void)json_object_set_new(container, "command", json_pack("[ss]", "/bin/sh", "-c"));
+        (void)json_object_set_new(container, "command", json_build("[ss]", "/bin/sh", "-c"));
 }
 
 /* v1alpha1 has no pod template. The settings of the pod and its main container are in several
@@ -133,8 +134,8 @@ static void add_shell(json_t *container)
 static json_t *assemble_template(const json_t *spec)
 {
     json_t *pod = json_deep_copy(kube_get(spec, "extraPodSpec"));
-    json_t *template = json_pack("{s{s{} s{}} so}", "metadata", "labels", "annotations", "spec",
-                                 pod ? pod : json_object());
+    json_t *template = json_build("{s{s{} s{}} so}", "metadata", "labels", "annotations", "spec",
+                                  pod ? pod : json_object());
     json_auto_t *own = json_incref(kube_get(template, "spec", "mainContainer"));
     json_auto_t *resources = native_resources(json_object_get(spec, "resources"));
     const char *secret = kube_text(spec, "envFromSecret");
@@ -152,7 +153,7 @@ static json_t *assemble_template(const json_t *spec)
                             json_object_get(spec, "envs"));
     if (secret)
         (void)json_array_append_new(kube_member(container, "envFrom", json_array),
-                                    json_pack("{s{ss}}", "secretRef", "name", secret));
+                                    json_build("{s{ss}}", "secretRef", "name", secret));
     (void)json_object_update(kube_get(template, "metadata", "labels"),
                              json_object_get(spec, "labels"));
     (void)json_object_update(kube_get(template, "metadata", "labels"),
@@ -202,10 +203,11 @@ static void add_variables(json_t *container, const json_t *graph, const struct c
         if (kube_find(list, "name", variables[i].name))
             continue;
         (void)json_array_append_new(
-            list, variables[i].value
-                      ? json_pack("{ss ss}", "name", variables[i].name, "value", variables[i].value)
-                      : json_pack("{ss s{s{ss}}}", "name", variables[i].name, "valueFrom",
-                                  "fieldRef", "fieldPath", variables[i].field));
+            list,
+            variables[i].value
+                ? json_build("{ss ss}", "name", variables[i].name, "value", variables[i].value)
+                : json_build("{ss s{s{ss}}}", "name", variables[i].name, "valueFrom", "fieldRef",
+                             "fieldPath", variables[i].field));
     }
 }
 
@@ -245,7 +247,7 @@ json_t *component_template(const json_t *graph, const struct component *componen
     if (text_equal(component->type, "frontend") && !json_object_get(container, "ports"))
         (void)json_object_set_new(
             container, "ports",
-            json_pack("[{ss si}]", "name", "http", "containerPort", (int)FRONTEND_PORT));
+            json_build("[{ss si}]", "name", "http", "containerPort", (int)FRONTEND_PORT));
     (void)json_object_update(
         kube_member(kube_member(template, "metadata", json_object), "labels", json_object), labels);
     return template;
@@ -278,9 +280,9 @@ char *component_object_name(const json_t *graph, const struct component *compone
 
 json_t *component_labels(const json_t *graph, const struct component *component, const char *hash)
 {
-    return json_pack("{ss ss ss* ss*}", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT,
-                     component->name, LABEL_COMPONENT_TYPE,
-                     *component->type ? component->type : NULL, LABEL_WORKER_HASH, hash);
+    return json_build("{ss ss ss* ss*}", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT,
+                      component->name, LABEL_COMPONENT_TYPE,
+                      *component->type ? component->type : NULL, LABEL_WORKER_HASH, hash);
 }
 
 json_t *component_service(const json_t *graph, const struct component *component,
@@ -302,17 +304,17 @@ json_t *component_service(const json_t *graph, const struct component *component
 
         (void)json_array_append_new(
             ports,
-            json_pack("{ss si si ss}", "name",
-                      kube_text(port, "name") ? kube_text(port, "name") : plain, "port", number,
-                      "targetPort", number, "protocol", protocol ? protocol : "TCP"));
+            json_build("{ss si si ss}", "name",
+                       kube_text(port, "name") ? kube_text(port, "name") : plain, "port", number,
+                       "targetPort", number, "protocol", protocol ? protocol : "TCP"));
     }
     if (json_array_size(ports) == 0) {
         json_decref(ports);
         return NULL;
     }
     /* The selector has no hash, so that it matches old and new pods during an update. */
-    return json_pack("{ss ss s{ss ss so} s{so so}}", "apiVersion", "v1", "kind", "Service",
-                     "metadata", "name", name, "namespace", kube_namespace(graph), "labels",
-                     component_labels(graph, component, NULL), "spec", "selector",
-                     component_labels(graph, component, NULL), "ports", ports);
+    return json_build("{ss ss s{ss ss so} s{so so}}", "apiVersion", "v1", "kind", "Service",
+                      "metadata", "name", name, "namespace", kube_namespace(graph), "labels",
+                      component_labels(graph, component, NULL), "spec", "selector",
+                      component_labels(graph, component, NULL), "ports", ports);
 }

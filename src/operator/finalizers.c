@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "operator/checkpoint-removal.h"
 #include "operator/pod-snapshot.h"
@@ -55,8 +56,8 @@ static int remove_finalizer_now(struct kube_client *client, const struct kube_re
     /* A merge patch replaces the whole list. With the version, it can't undo a change that another
      * controller has made to the list meanwhile. */
     json_auto_t *patch =
-        json_pack("{s{ss so}}", "metadata", "resourceVersion", kube_resource_version(object),
-                  "finalizers", finalizer_list(object, name, false));
+        json_build("{s{ss so}}", "metadata", "resourceVersion", kube_resource_version(object),
+                   "finalizers", finalizer_list(object, name, false));
     const struct kube_request request = {
         .method = "PATCH", .path = path, .content_type = KUBE_MERGE_PATCH, .body = patch};
     struct error problem = ERROR_INIT;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "operator/checkpoint-removal.h"
 #include "operator/checkpoint.h"
@@ -55,7 +56,7 @@ static json_t *choose_identity(const json_t *graph, const struct component *comp
     if (!framework)
         return NULL;
     model = text_format("%s/%s", kube_name(graph), component->name);
-    return json_pack("{ss ss}", "model", model, "backendFramework", framework);
+    return json_build("{ss ss}", "model", model, "backendFramework", framework);
 }
 
 /* Removes the labels of the component, so that no Service or ReplicaSet selects the pod of the
@@ -75,23 +76,23 @@ static json_t *new_checkpoint(const json_t *graph, const struct component *compo
                               const struct component_checkpoint *checkpoint, json_t *identity,
                               const json_t *template, bool shared)
 {
-    json_t *object =
-        json_pack("{ss ss s{ss ss s{ss} s{ss ss}} s{so s{ss so s{sb}}}}", "apiVersion",
-                  dynamo_checkpoints.api, "kind", "DynamoCheckpoint", "metadata", "name",
-                  checkpoint->name, "namespace", kube_namespace(graph), "labels", LABEL_ID_SNAPSHOT,
-                  checkpoint->id, "annotations", ANNOTATION_AUTOMATIC, "true", ANNOTATION_DELETION,
-                  component->retains ? "Retain" : "Delete", "spec", "identity", identity, "job",
-                  "targetContainerName", component->container, "podTemplateSpec",
-                  template_without_labels(template), "sharedMemory", "disabled", 1);
+    json_t *object = json_build(
+        "{ss ss s{ss ss s{ss} s{ss ss}} s{so s{ss so s{sb}}}}", "apiVersion",
+        dynamo_checkpoints.api, "kind", "DynamoCheckpoint", "metadata", "name", checkpoint->name,
+        "namespace", kube_namespace(graph), "labels", LABEL_ID_SNAPSHOT, checkpoint->id,
+        "annotations", ANNOTATION_AUTOMATIC, "true", ANNOTATION_DELETION,
+        component->retains ? "Retain" : "Delete", "spec", "identity", identity, "job",
+        "targetContainerName", component->container, "podTemplateSpec",
+        template_without_labels(template), "sharedMemory", "disabled", 1);
 
     /* Kubernetes deletes an object with its owner. A retained or shared checkpoint must outlive
      * this graph, so it gets no owner. */
     if (!component->retains && !shared)
         (void)json_object_set_new(json_object_get(object, "metadata"), "ownerReferences",
-                                  json_pack("[{ss ss ss ss sb}]", "apiVersion",
-                                            kube_text(graph, "apiVersion"), "kind",
-                                            "DynamoGraphDeployment", "name", kube_name(graph),
-                                            "uid", kube_uid(graph), "controller", 1));
+                                  json_build("[{ss ss ss ss sb}]", "apiVersion",
+                                             kube_text(graph, "apiVersion"), "kind",
+                                             "DynamoGraphDeployment", "name", kube_name(graph),
+                                             "uid", kube_uid(graph), "controller", 1));
     return object;
 }
 

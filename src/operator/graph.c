@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "operator/component.h"
 #include "operator/graph-checkpoint.h"
@@ -90,15 +91,15 @@ static json_t *template_with_restore(const struct component *component, const js
 static json_t *new_set(const json_t *graph, const struct component *component, const char *name,
                        const char *hash, const char *restores, int replicas, json_t *template)
 {
-    return json_pack("{ss ss s{ss ss so s{ss} s[{ss ss ss ss sb}]} s{si s{s{ss ss ss}} so}}",
-                     "apiVersion", kube_replica_sets.api, "kind", "ReplicaSet", "metadata", "name",
-                     name, "namespace", kube_namespace(graph), "labels",
-                     component_labels(graph, component, hash), "annotations", ANNOTATION_RESTORES,
-                     restores, "ownerReferences", "apiVersion", kube_text(graph, "apiVersion"),
-                     "kind", "DynamoGraphDeployment", "name", kube_name(graph), "uid",
-                     kube_uid(graph), "controller", 1, "spec", "replicas", replicas, "selector",
-                     "matchLabels", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT, component->name,
-                     LABEL_WORKER_HASH, hash, "template", template);
+    return json_build("{ss ss s{ss ss so s{ss} s[{ss ss ss ss sb}]} s{si s{s{ss ss ss}} so}}",
+                      "apiVersion", kube_replica_sets.api, "kind", "ReplicaSet", "metadata", "name",
+                      name, "namespace", kube_namespace(graph), "labels",
+                      component_labels(graph, component, hash), "annotations", ANNOTATION_RESTORES,
+                      restores, "ownerReferences", "apiVersion", kube_text(graph, "apiVersion"),
+                      "kind", "DynamoGraphDeployment", "name", kube_name(graph), "uid",
+                      kube_uid(graph), "controller", 1, "spec", "replicas", replicas, "selector",
+                      "matchLabels", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT,
+                      component->name, LABEL_WORKER_HASH, hash, "template", template);
 }
 
 /* A merge patch keeps members that it does not contain. So removed ones must be set to null, at all
@@ -164,11 +165,11 @@ static bool plan_set(struct plan *plan, const struct component *component, const
     }
     patch = json_object();
     if (kube_number(there, "spec", "replicas") != replicas)
-        (void)json_object_set_new(patch, "spec", json_pack("{si}", "replicas", replicas));
+        (void)json_object_set_new(patch, "spec", json_build("{si}", "replicas", replicas));
     /* The annotation shows whether the template must change. The templates can't be compared,
      * because the API server adds default values to them. */
     if (!text_equal(kube_annotation(there, ANNOTATION_RESTORES), restores)) {
-        json_auto_t *more = json_pack(
+        json_auto_t *more = json_build(
             "{s{s{ss}} s{so}}", "metadata", "annotations", ANNOTATION_RESTORES, restores, "spec",
             "template", patch_template(kube_get(there, "spec", "template"), template));
 
@@ -217,9 +218,9 @@ static bool plan_service(struct plan *plan, const struct component *component,
     if (!there) {
         (void)json_object_set_new(
             json_object_get(service, "metadata"), "ownerReferences",
-            json_pack("[{ss ss ss ss sb}]", "apiVersion", kube_text(plan->object, "apiVersion"),
-                      "kind", "DynamoGraphDeployment", "name", kube_name(plan->object), "uid",
-                      kube_uid(plan->object), "controller", 1));
+            json_build("[{ss ss ss ss sb}]", "apiVersion", kube_text(plan->object, "apiVersion"),
+                       "kind", "DynamoGraphDeployment", "name", kube_name(plan->object), "uid",
+                       kube_uid(plan->object), "controller", 1));
         changes_create(plan->changes, &kube_services, json_incref(service));
     } else if (!plan_owns(plan, there)) {
         report_name_conflict(taken, "Service", name);
@@ -227,7 +228,7 @@ static bool plan_service(struct plan *plan, const struct component *component,
         null_removed_members(kube_get(service, "spec", "selector"),
                              kube_get(there, "spec", "selector"));
         changes_patch(plan->changes, &kube_services, there,
-                      json_pack("{sO}", "spec", json_object_get(service, "spec")));
+                      json_build("{sO}", "spec", json_object_get(service, "spec")));
     }
     return true;
 }
@@ -260,15 +261,15 @@ static void add_status(json_t *status, const struct component *component, const 
     const struct graph_set *now = find_set(facts, name);
 
     (void)json_object_set_new(json_object_get(status, "services"), component->name,
-                              json_pack("{ss ss si si ss*}", "componentKind", "ReplicaSet",
-                                        "componentName", name, "replicas", now ? now->there : 0,
-                                        "readyReplicas", now ? now->ready : 0, "message", taken));
+                              json_build("{ss ss si si ss*}", "componentKind", "ReplicaSet",
+                                         "componentName", name, "replicas", now ? now->there : 0,
+                                         "readyReplicas", now ? now->ready : 0, "message", taken));
     if (component->checkpoints)
         (void)json_object_set_new(
             json_object_get(status, "checkpoints"), component->name,
-            json_pack("{ss* ss* ss* sb ss}", "checkpointName", checkpoint->name, "checkpointID",
-                      checkpoint->id, "identityHash", checkpoint->id, "ready", checkpoint->ready,
-                      "message", checkpoint->reason ? checkpoint->reason : ""));
+            json_build("{ss* ss* ss* sb ss}", "checkpointName", checkpoint->name, "checkpointID",
+                       checkpoint->id, "identityHash", checkpoint->id, "ready", checkpoint->ready,
+                       "message", checkpoint->reason ? checkpoint->reason : ""));
 }
 
 static bool plan_component(struct plan *plan, const struct component *component,
@@ -336,8 +337,8 @@ static json_t *ready_condition(const struct plan *plan, bool ready, const char *
     char *now = since && text_equal(kube_text(was, "status"), value) ? text_copy(since)
                                                                      : kube_time(plan->now_usec);
 
-    return json_pack("[{ss ss ss ss ss}]", "type", "Ready", "status", value, "reason", reason,
-                     "message", message, "lastTransitionTime", now);
+    return json_build("[{ss ss ss ss ss}]", "type", "Ready", "status", value, "reason", reason,
+                      "message", message, "lastTransitionTime", now);
 }
 
 static void finish_status(struct plan *plan, json_t *status, bool ready)
@@ -365,14 +366,14 @@ static void report_refusal(struct plan *plan)
     if (text_equal(kube_text(kube_condition(plan->object, "Ready"), "message"), message))
         return;
     changes_status(plan->changes, &dynamo_graphs, plan->object,
-                   json_pack("{ss so}", "state", "pending", "conditions",
-                             ready_condition(plan, false, "Rejected", message)));
+                   json_build("{ss so}", "state", "pending", "conditions",
+                              ready_condition(plan, false, "Rejected", message)));
     changes_event(plan->changes, plan->object, KUBE_EVENT_WARNING, "Rejected", message);
 }
 
 void graph_plan(struct plan *plan, const struct graph_facts *facts)
 {
-    json_auto_t *status = json_pack("{s{} s{}}", "services", "checkpoints");
+    json_auto_t *status = json_build("{s{} s{}}", "services", "checkpoints");
     struct component component;
     bool ready = true;
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/update.h"
 #include "operator/checkpoint.h"
@@ -91,8 +92,8 @@ json_t *source_request(const json_t *pod, const char *container, const char *id,
     kube_patch_label(&copy, LABEL_ELIGIBLE, "true");
     /* With the uid, the request does not apply to pods that are made from a copy of this one. */
     kube_patch_annotation(&copy, ANNOTATION_SOURCE_UID, kube_uid(pod));
-    return json_pack("{s{sO sO}}", "metadata", "labels", kube_get(copy, "metadata", "labels"),
-                     "annotations", kube_get(copy, "metadata", "annotations"));
+    return json_build("{s{sO sO}}", "metadata", "labels", kube_get(copy, "metadata", "labels"),
+                      "annotations", kube_get(copy, "metadata", "annotations"));
 }
 
 json_t *source_withdrawal(const json_t *pod)

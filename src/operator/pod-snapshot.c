@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/update.h"
 #include "operator/conditions.h"
@@ -56,7 +57,7 @@ static void set_result(struct plan *plan, const json_t *content, const struct co
     if (content)
         conditions_plan(plan, &pod_snapshot_contents, content, conditions, count, NULL);
     conditions_plan(plan, &pod_snapshots, plan->object, conditions, count,
-                    content ? json_pack("{ss}", "boundSnapshotContentName", kube_name(content))
+                    content ? json_build("{ss}", "boundSnapshotContentName", kube_name(content))
                             : NULL);
 }
 
@@ -82,12 +83,13 @@ static json_t *make_content(const json_t *object, const json_t *pod, const char 
 {
     const char *node = kube_text(pod, "spec", "nodeName");
 
-    return json_pack("{ss ss s{ss s{ss}} s{s{ss ss ss} s{s{ss ss sO} ss}}}", "apiVersion",
-                     pod_snapshot_contents.api, "kind", "PodSnapshotContent", "metadata", "name",
-                     name, "labels", LABEL_NODE, node, "spec", "snapshotRef", "namespace",
-                     kube_namespace(object), "name", kube_name(object), "uid", kube_uid(object),
-                     "source", "podRef", "name", kube_name(pod), "uid", kube_uid(pod), "containers",
-                     kube_get(object, "spec", "source", "podRef", "containers"), "nodeName", node);
+    return json_build("{ss ss s{ss s{ss}} s{s{ss ss ss} s{s{ss ss sO} ss}}}", "apiVersion",
+                      pod_snapshot_contents.api, "kind", "PodSnapshotContent", "metadata", "name",
+                      name, "labels", LABEL_NODE, node, "spec", "snapshotRef", "namespace",
+                      kube_namespace(object), "name", kube_name(object), "uid", kube_uid(object),
+                      "source", "podRef", "name", kube_name(pod), "uid", kube_uid(pod),
+                      "containers", kube_get(object, "spec", "source", "podRef", "containers"),
+                      "nodeName", node);
 }
 
 /* Records the snapshot and the finalizer before the PodSnapshotContent is created. So the snapshot
@@ -146,7 +148,7 @@ static void bind_content(struct plan *plan, const json_t *pod, const char *name)
         warn_of_liveness_probe(plan, pod);
         changes_create(plan->changes, &pod_snapshot_contents,
                        make_content(plan->object, pod, name));
-        wait_with_message(plan, NULL, json_pack("{ss}", "boundSnapshotContentName", name));
+        wait_with_message(plan, NULL, json_build("{ss}", "boundSnapshotContentName", name));
     }
 }
 
@@ -268,8 +270,8 @@ static void plan_removal(struct plan *plan, const json_t *content,
         changes_remove(plan->changes, &pod_snapshot_contents, "", kube_name(content),
                        kube_uid(content));
     changes_patch(plan->changes, &pod_snapshots, plan->object,
-                  json_pack("{s{so}}", "metadata", "finalizers",
-                            finalizer_list(plan->object, POD_SNAPSHOT_FINALIZER, false)));
+                  json_build("{s{so}}", "metadata", "finalizers",
+                             finalizer_list(plan->object, POD_SNAPSHOT_FINALIZER, false)));
 }
 
 static void mirror_failure(struct plan *plan, const json_t *content)

@@ -6,6 +6,7 @@
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "operator/conditions.h"
 #include "operator/pod-snapshot.h"
@@ -55,9 +56,9 @@ static void select_snapshot(struct plan *plan, const char *id, const char *versi
         refuse_restore(plan, error.message);
     else
         changes_patch(plan->changes, &kube_pods, plan->object,
-                      json_pack("{s{sO sO}}", "metadata", "labels",
-                                kube_get(pod, "metadata", "labels"), "annotations",
-                                kube_get(pod, "metadata", "annotations")));
+                      json_build("{s{sO sO}}", "metadata", "labels",
+                                 kube_get(pod, "metadata", "labels"), "annotations",
+                                 kube_get(pod, "metadata", "annotations")));
 }
 
 /* Reads "SOURCE=TARGET,SOURCE=TARGET" in place. Returns the targets, ends with NULL, or NULL if an

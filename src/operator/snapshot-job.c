@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/update.h"
 #include "operator/conditions.h"
@@ -84,9 +85,9 @@ static json_t *make_job(const json_t *object, const struct operator_settings *se
     /* The Job is deleted after a success, and kept after a failure. */
     (void)json_object_del(json_object_get(job, "spec"), "ttlSecondsAfterFinished");
     (void)json_object_set_new(json_object_get(job, "metadata"), "ownerReferences",
-                              json_pack("[{ss ss ss ss sb}]", "apiVersion", snapshot_jobs.api,
-                                        "kind", "SnapshotJob", "name", kube_name(object), "uid",
-                                        kube_uid(object), "controller", 1));
+                              json_build("[{ss ss ss ss sb}]", "apiVersion", snapshot_jobs.api,
+                                         "kind", "SnapshotJob", "name", kube_name(object), "uid",
+                                         kube_uid(object), "controller", 1));
     return job;
 }
 
@@ -118,7 +119,7 @@ static void begin_job(struct plan *plan, const struct operator_settings *setting
 static json_t *make_snapshot(const json_t *object, const struct snapshot_job_pod *pod)
 {
     const json_t *wanted = kube_get(object, "spec", "podSnapshotTemplate", "metadata");
-    json_t *snapshot = json_pack(
+    json_t *snapshot = json_build(
         "{ss ss s{ss ss s{} sO*} s{s{s{ss ss sO}}}}", "apiVersion", pod_snapshots.api, "kind",
         "PodSnapshot", "metadata", "name", kube_name(object), "namespace", kube_namespace(object),
         "labels", "annotations", json_object_get(wanted, "annotations"), "spec", "source", "podRef",
@@ -140,8 +141,8 @@ static void complete_job(struct plan *plan, const json_t *job, const json_t *sna
         {"Completed", true, "CaptureCompleted", "The PodSnapshot is ready"}};
 
     conditions_plan(plan, &snapshot_jobs, plan->object, completed, 3,
-                    json_pack("{ss ss ss}", "podSnapshotName", kube_name(snapshot),
-                              "podSnapshotUID", kube_uid(snapshot), "completedAt", now));
+                    json_build("{ss ss ss}", "podSnapshotName", kube_name(snapshot),
+                               "podSnapshotUID", kube_uid(snapshot), "completedAt", now));
     changes_event(plan->changes, plan->object, KUBE_EVENT_NORMAL, "CaptureCompleted",
                   "The PodSnapshot is ready");
     if (job)
@@ -186,9 +187,10 @@ static void show_progress(struct plan *plan, const struct snapshot_job_pod *pod,
         {"Captured", false, "CaptureInProgress", message ? message : ""}};
 
     conditions_plan(plan, &snapshot_jobs, plan->object, conditions, 2,
-                    json_pack("{ss* ss* ss* ss*}", "sourceJobUID", kube_uid(job), "podSnapshotName",
-                              snapshot ? kube_name(snapshot) : NULL, "podSnapshotUID",
-                              snapshot ? kube_uid(snapshot) : NULL, "startedAt", now));
+                    json_build("{ss* ss* ss* ss*}", "sourceJobUID", kube_uid(job),
+                               "podSnapshotName", snapshot ? kube_name(snapshot) : NULL,
+                               "podSnapshotUID", snapshot ? kube_uid(snapshot) : NULL, "startedAt",
+                               now));
     plan->again_usec = SOON_USEC;
 }
 

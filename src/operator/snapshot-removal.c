@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "operator/checkpoint-job.h"
 
@@ -25,26 +26,26 @@ static bool is_directory_name(const char *id)
 static json_t *removal_job(const json_t *object, const char *name, const char *id,
                            const struct operator_settings *settings)
 {
-    json_t *container = json_pack(
+    json_t *container = json_build(
         "{ss ss s[sssss] s[{ss ss}] s{sb sb s{s[s]}} s[{ss ss}]}", "name", "cleanup", "image",
         settings->cleanup_image, "command", "/bin/sh", "-c", delete_snapshot, STORE, id, "env",
         "name", "NVIDIA_VISIBLE_DEVICES", "value", "void", /* the image requests GPUs */
         "securityContext", "allowPrivilegeEscalation", 0, "readOnlyRootFilesystem", 0,
         "capabilities", "drop", "ALL", "volumeMounts", "name", "store", "mountPath", STORE);
-    json_t *pod = json_pack("{ss s[o] s[{ss s{ss}}]}", "restartPolicy", "Never", "containers",
-                            container, "volumes", "name", "store", "persistentVolumeClaim",
-                            "claimName", settings->cleanup_claim);
+    json_t *pod = json_build("{ss s[o] s[{ss s{ss}}]}", "restartPolicy", "Never", "containers",
+                             container, "volumes", "name", "store", "persistentVolumeClaim",
+                             "claimName", settings->cleanup_claim);
     json_auto_t *more = settings->cleanup_pod ? json_loads(settings->cleanup_pod, 0, NULL) : NULL;
 
     (void)json_object_update_missing(pod, more);
     /* The sidecar of a service mesh would run on, and the Job would never be complete. */
-    return json_pack("{ss ss s{ss ss} s{si si si s{s{s{ss} s{ss ss}} so}}}", "apiVersion",
-                     "batch/v1", "kind", "Job", "metadata", "name", name, "namespace",
-                     kube_namespace(object), "spec", "backoffLimit", 0, "activeDeadlineSeconds",
-                     (int)DEADLINE_SEC, "ttlSecondsAfterFinished", (int)CHECKPOINT_JOB_KEEP_SEC,
-                     "template", "metadata", "labels", "sidecar.istio.io/inject", "false",
-                     "annotations", "sidecar.istio.io/inject", "false", "linkerd.io/inject",
-                     "disabled", "spec", pod);
+    return json_build("{ss ss s{ss ss} s{si si si s{s{s{ss} s{ss ss}} so}}}", "apiVersion",
+                      "batch/v1", "kind", "Job", "metadata", "name", name, "namespace",
+                      kube_namespace(object), "spec", "backoffLimit", 0, "activeDeadlineSeconds",
+                      (int)DEADLINE_SEC, "ttlSecondsAfterFinished", (int)CHECKPOINT_JOB_KEEP_SEC,
+                      "template", "metadata", "labels", "sidecar.istio.io/inject", "false",
+                      "annotations", "sidecar.istio.io/inject", "false", "linkerd.io/inject",
+                      "disabled", "spec", pod);
 }
 
 static void report_cleanup_failure(struct plan *plan, const char *finalizer, const char *reason)

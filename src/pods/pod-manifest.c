@@ -7,6 +7,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/object.h"
 #include "kube/yaml-scalar.h"
@@ -24,7 +25,7 @@ static int parse_manifest(const char *text, size_t length, json_t **ret_objects,
 
     if (!object)
         return yaml_parse_objects(text, length, ret_objects, error);
-    *ret_objects = json_pack("[o]", object);
+    *ret_objects = json_build("[o]", object);
     return 0;
 }
 
@@ -201,11 +202,11 @@ static void add_template_volumes(const json_t *object, json_t *spec)
             is_volume_used(spec, name))
             (void)json_array_append_new(
                 kube_member(spec, "volumes", json_array),
-                json_pack("{ss s{s{s{sO* sO*} sO*}}}", "name", name, "ephemeral",
-                          "volumeClaimTemplate", "metadata", "labels",
-                          kube_get(template, "metadata", "labels"), "annotations",
-                          kube_get(template, "metadata", "annotations"), "spec",
-                          json_object_get(template, "spec")));
+                json_build("{ss s{s{s{sO* sO*} sO*}}}", "name", name, "ephemeral",
+                           "volumeClaimTemplate", "metadata", "labels",
+                           kube_get(template, "metadata", "labels"), "annotations",
+                           kube_get(template, "metadata", "annotations"), "spec",
+                           json_object_get(template, "spec")));
     }
 }
 
@@ -239,9 +240,9 @@ static int new_pod_from_object(json_t *object, json_t **ret_pod, struct error *e
     remove_owned_labels(labels);
     (void)json_object_del(annotations, "kubectl.kubernetes.io/last-applied-configuration");
     *ret_pod =
-        json_pack("{ss ss s{ss ss* sO* sO*} sO}", "apiVersion", "v1", "kind", "Pod", "metadata",
-                  "name", name, "namespace", kube_text(object, "metadata", "namespace"), "labels",
-                  labels, "annotations", annotations, "spec", spec);
+        json_build("{ss ss s{ss ss* sO* sO*} sO}", "apiVersion", "v1", "kind", "Pod", "metadata",
+                   "name", name, "namespace", kube_text(object, "metadata", "namespace"), "labels",
+                   labels, "annotations", annotations, "spec", spec);
     return 0;
 }
 

@@ -6,6 +6,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/installation.h"
+#include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "kube/object.h"
@@ -56,7 +57,7 @@ static int add_list_entry(json_t *list, const char *key, json_t *entry, const ch
 static int set_variable(json_t *container, const char *name, const char *value, struct error *error)
 {
     return add_list_entry(kube_member(container, "env", json_array), "name",
-                          json_pack("{ss ss}", "name", name, "value", value), "The variable",
+                          json_build("{ss ss}", "name", name, "value", value), "The variable",
                           error);
 }
 
@@ -77,14 +78,15 @@ static int mount_volume(json_t *spec, json_t *container, json_t *volume, json_t 
 
 static json_t *control_mount(const json_t *container)
 {
-    return json_pack("{ss ss ss}", "name", CONTROL_VOLUME, "mountPath", CONTROL_DIRECTORY,
-                     "subPath", json_member_text(container, "name"));
+    return json_build("{ss ss ss}", "name", CONTROL_VOLUME, "mountPath", CONTROL_DIRECTORY,
+                      "subPath", json_member_text(container, "name"));
 }
 
 static int add_control(json_t *spec, json_t *container, struct error *error)
 {
-    int r = mount_volume(spec, container, json_pack("{ss s{}}", "name", CONTROL_VOLUME, "emptyDir"),
-                         control_mount(container), error);
+    int r =
+        mount_volume(spec, container, json_build("{ss s{}}", "name", CONTROL_VOLUME, "emptyDir"),
+                     control_mount(container), error);
 
     if (r == 0)
         r = set_variable(container, VARIABLE_CONTROL, CONTROL_DIRECTORY, error);
@@ -99,9 +101,9 @@ static int add_claim(json_t *spec, json_t *container, const struct pod_shape *sh
     if (!shape->claim)
         return 0;
     return mount_volume(spec, container,
-                        json_pack("{ss s{ss}}", "name", CLAIM_VOLUME, "persistentVolumeClaim",
-                                  "claimName", shape->claim),
-                        json_pack("{ss ss}", "name", CLAIM_VOLUME, "mountPath", path), error);
+                        json_build("{ss s{ss}}", "name", CLAIM_VOLUME, "persistentVolumeClaim",
+                                   "claimName", shape->claim),
+                        json_build("{ss ss}", "name", CLAIM_VOLUME, "mountPath", path), error);
 }
 
 /* Keeps the pod's own profile, which may allow less. */
@@ -110,7 +112,7 @@ static void set_seccomp(json_t *spec, const char *profile)
     if (profile && !kube_get(spec, "securityContext", "seccompProfile"))
         (void)json_object_set_new(
             kube_member(spec, "securityContext", json_object), "seccompProfile",
-            json_pack("{ss ss}", "type", "Localhost", "localhostProfile", profile));
+            json_build("{ss ss}", "type", "Localhost", "localhostProfile", profile));
 }
 
 /* Splits an annotation such as "a, b" into a new list of names. */
@@ -267,10 +269,10 @@ static bool may_use_gpus(const json_t *container)
 static json_t *init_container(const char *name, const json_t *container, const char *image,
                               json_t *command, json_t *security)
 {
-    return json_pack("{ss ss ss so so* s{s{ss ss} s{ss ss}} s[o]}", "name", name, "image", image,
-                     "imagePullPolicy", "IfNotPresent", "command", command, "securityContext",
-                     security, "resources", "limits", "cpu", "100m", "memory", "64Mi", "requests",
-                     "cpu", "10m", "memory", "16Mi", "volumeMounts", control_mount(container));
+    return json_build("{ss ss ss so so* s{s{ss ss} s{ss ss}} s[o]}", "name", name, "image", image,
+                      "imagePullPolicy", "IfNotPresent", "command", command, "securityContext",
+                      security, "resources", "limits", "cpu", "100m", "memory", "64Mi", "requests",
+                      "cpu", "10m", "memory", "16Mi", "volumeMounts", control_mount(container));
 }
 
 /*
@@ -307,17 +309,17 @@ static int add_gpu_library(json_t *spec, json_t *container, const struct pod_sha
     r = add_list_entry(
         before, "name",
         init_container("gpu-library", container, shape->gpu_library_image,
-                       json_pack("[sss]", "/bin/sh", "-c", bring),
-                       json_pack("{si si sb sb s{s[s]}}", "runAsUser", NOBODY, "runAsGroup", NOBODY,
-                                 "runAsNonRoot", 1, "allowPrivilegeEscalation", 0, "capabilities",
-                                 "drop", "ALL")),
+                       json_build("[sss]", "/bin/sh", "-c", bring),
+                       json_build("{si si sb sb s{s[s]}}", "runAsUser", NOBODY, "runAsGroup",
+                                  NOBODY, "runAsNonRoot", 1, "allowPrivilegeEscalation", 0,
+                                  "capabilities", "drop", "ALL")),
         "The container", error);
     if (r == 0)
         r = add_list_entry(
             before, "name",
             init_container(
                 "gpu-library-check", container, image,
-                json_pack("[ssss]", CONTROL_DIRECTORY "/busybox", "sh", "-c", copy_command),
+                json_build("[ssss]", CONTROL_DIRECTORY "/busybox", "sh", "-c", copy_command),
                 json_deep_copy(json_object_get(container, "securityContext"))),
             "The container", error);
     return r < 0 ? r : set_variable(container, "LD_PRELOAD", GPU_LIBRARY, error);
@@ -332,8 +334,8 @@ static int shape_source_container(json_t *spec, json_t *container, const struct 
     /* Agents save a container when it is ready. */
     if (readiness == POD_READY_BY_FILE)
         (void)json_object_set_new(container, "readinessProbe",
-                                  json_pack("{s{s[sss]} si}", "exec", "command", "sh", "-c",
-                                            WORTH_SAVING, "periodSeconds", 1));
+                                  json_build("{s{s[sss]} si}", "exec", "command", "sh", "-c",
+                                             WORTH_SAVING, "periodSeconds", 1));
     return add_gpu_library(spec, container, shape, error);
 }
 
@@ -342,9 +344,9 @@ void pod_add_shared_memory(json_t *spec, json_t *container, const char *size)
     if (kube_find(json_object_get(container, "volumeMounts"), "mountPath", MEMORY_DIRECTORY))
         return;
     (void)mount_volume(spec, container,
-                       json_pack("{ss s{ss ss}}", "name", MEMORY_VOLUME, "emptyDir", "medium",
-                                 "Memory", "sizeLimit", size),
-                       json_pack("{ss ss}", "name", MEMORY_VOLUME, "mountPath", MEMORY_DIRECTORY),
+                       json_build("{ss s{ss ss}}", "name", MEMORY_VOLUME, "emptyDir", "medium",
+                                  "Memory", "sizeLimit", size),
+                       json_build("{ss ss}", "name", MEMORY_VOLUME, "mountPath", MEMORY_DIRECTORY),
                        NULL);
 }
 
@@ -401,7 +403,7 @@ int pod_shape_source(json_t *pod, const struct pod_shape *shape, enum pod_readin
     refuse_side_cars(metadata);
     set_seccomp(spec, shape->seccomp_profile);
     (void)add_list_entry(kube_member(spec, "readinessGates", json_array), "conditionType",
-                         json_pack("{ss}", "conditionType", GATE_NEVER_READY), "The gate", NULL);
+                         json_build("{ss}", "conditionType", GATE_NEVER_READY), "The gate", NULL);
     /* The workload ends after its checkpoint, and must not start again. */
     set_string_member(spec, "restartPolicy", "Never");
     if (shared_memory)
@@ -453,9 +455,9 @@ static json_t *find_startup_probe(const json_t *container, enum pod_start start)
             return json_deep_copy(probe);
     }
     if (start == POD_START_ENTRYPOINT)
-        return json_pack("{s{s[ss]}}", "exec", "command", ENTRYPOINT, "--has-started");
-    return json_pack("{s{s[ss]}}", "exec", "command", "cat",
-                     CONTROL_DIRECTORY "/" SENTINEL_RESTORED);
+        return json_build("{s{s[ss]}}", "exec", "command", ENTRYPOINT, "--has-started");
+    return json_build("{s{s[ss]}}", "exec", "command", "cat",
+                      CONTROL_DIRECTORY "/" SENTINEL_RESTORED);
 }
 
 /*
@@ -518,7 +520,7 @@ static int shape_target_container(json_t *spec, json_t *container, const struct 
     adapt_probes(container, (enum pod_start)start);
     if (start == POD_START_ASLEEP) {
         (void)json_object_set_new(container, "command",
-                                  json_pack("[sss]", "sh", "-c", WAIT_SCRIPT));
+                                  json_build("[sss]", "sh", "-c", WAIT_SCRIPT));
         (void)json_object_del(container, "args");
         return 0;
     }
@@ -648,9 +650,9 @@ int pod_name_target(json_t *pod, const struct pod_shape *shape, struct error *er
 json_t *pod_source_job(const char *name, const char *namespace, json_t *template, const char *id,
                        unsigned deadline_sec)
 {
-    return json_pack("{ss ss s{ss ss s{ss}} s{si si si sO}}", "apiVersion", "batch/v1", "kind",
-                     "Job", "metadata", "name", name, "namespace", namespace, "labels",
-                     LABEL_ID_SNAPSHOT, id, "spec", "backoffLimit", 0, "activeDeadlineSeconds",
-                     (int)(deadline_sec ? deadline_sec : JOB_DEADLINE_SEC),
-                     "ttlSecondsAfterFinished", JOB_KEEP_SEC, "template", template);
+    return json_build("{ss ss s{ss ss s{ss}} s{si si si sO}}", "apiVersion", "batch/v1", "kind",
+                      "Job", "metadata", "name", name, "namespace", namespace, "labels",
+                      LABEL_ID_SNAPSHOT, id, "spec", "backoffLimit", 0, "activeDeadlineSeconds",
+                      (int)(deadline_sec ? deadline_sec : JOB_DEADLINE_SEC),
+                      "ttlSecondsAfterFinished", JOB_KEEP_SEC, "template", template);
 }

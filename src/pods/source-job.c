@@ -7,6 +7,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/errors.h"
 #include "kube/object.h"
@@ -42,8 +43,8 @@ json_t *pod_checkpoint_job(const struct pod_checkpoint *checkpoint, struct error
                                     .seccomp_profile = checkpoint->seccomp_profile,
                                     .gpu_library_image = checkpoint->gpu_library_image};
     CLEANUP(free_ptr) char *name = job_name(checkpoint->pod);
-    json_auto_t *template = json_pack("{sO sO}", "metadata", kube_get(checkpoint->pod, "metadata"),
-                                      "spec", kube_get(checkpoint->pod, "spec"));
+    json_auto_t *template = json_build("{sO sO}", "metadata", kube_get(checkpoint->pod, "metadata"),
+                                       "spec", kube_get(checkpoint->pod, "spec"));
     json_t *metadata, *job;
 
     if (pod_shape_source(template, &shape, checkpoint->readiness, NULL, error) < 0)
@@ -68,8 +69,8 @@ int source_job_delete(struct kube_client *client, const json_t *job, struct erro
     CLEANUP(free_ptr) char *path = kube_path(&kube_jobs, kube_namespace(job), kube_name(job), NULL);
     /* With the uid as a precondition, a newer Job of the same name is not deleted by mistake. */
     json_auto_t *options =
-        json_pack("{ss ss ss s{ss}}", "apiVersion", "v1", "kind", "DeleteOptions",
-                  "propagationPolicy", "Background", "preconditions", "uid", kube_uid(job));
+        json_build("{ss ss ss s{ss}}", "apiVersion", "v1", "kind", "DeleteOptions",
+                   "propagationPolicy", "Background", "preconditions", "uid", kube_uid(job));
     const struct kube_request request = {.method = "DELETE", .path = path, .body = options};
 
     return kube_call_to_end(client, &request, NULL, error);

@@ -11,6 +11,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "image/layout.h"
 #include "proc/tree.h"
@@ -311,7 +312,7 @@ int workload_save(int directory, const struct workload *workload, struct error *
     /* A command that has ended already has no start time. Its pid is not recorded, because it may
      * soon be that of another process. The record calls the supervisor "keeper", so that other
      * versions can read it. */
-    json_t *record = json_pack(
+    json_t *record = json_build(
         "{ss si si si si si sI sI sI ss sO* ss* ss* ss* ss* sI ss* ss* sb}", "name", workload->name,
         "keeper", (int)workload->supervisor, "root", root_start ? (int)workload->root : -1, "main",
         main_start ? (int)workload->main : -1, "root_inner", (int)workload->root_inner,

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "proc/sockets.h"
 #include "restore/workload.h"
@@ -58,7 +59,7 @@ static int check_listening_address(const struct workload_restore *restore, const
                                    const struct socket_table *table, struct error *error)
 {
     const char *tcp = json_string_value(json_object_get(name, "tcp"));
-    const char *path = json_string_value(json_object_get(name, "unix"));
+    CLEANUP(free_ptr) char *path = json_read_name(json_object_get(name, "unix"));
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < table->count; i++) {

@@ -16,6 +16,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "criu/images/images.h"
 #include "extra/remap.h"
@@ -90,7 +91,7 @@ static void mark_mapped_files(const struct restore *restore, struct criu_file *f
 
     for (size_t i = 0; count > 0 && i < json_array_size(list); i++) {
         const json_t *entry = json_array_get(list, i);
-        const char *path = json_string_value(json_object_get(entry, "path"));
+        CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "path"));
         const struct criu_file *file = path ? criu_files_find(files, count, path) : NULL;
 
         if (file && json_is_true(json_object_get(entry, "mapped")))

@@ -11,6 +11,7 @@
 #include "basic/clock.h"
 #include "basic/fault.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "image/bulk-writer.h"
 #include "image/layout.h"
@@ -151,7 +152,7 @@ int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
 
 static json_t *checksum_json(void)
 {
-    return json_pack("{s:s, s:i}", "name", MANIFEST_CHECKSUM, "block", DIGEST_BLOCK);
+    return json_build("{s:s, s:i}", "name", MANIFEST_CHECKSUM, "block", DIGEST_BLOCK);
 }
 
 /* Creates the manifest. The most useful members come first and the long lists last, for people who
@@ -162,8 +163,9 @@ static json_t *build_manifest(const struct snapshot_writer *writer, const json_t
     const char *created = json_string_value(json_object_get(given, "created"));
     CLEANUP(free_ptr) char *now = clock_date();
     int format = writer->bulk ? MANIFEST_FORMAT_BULK : MANIFEST_FORMAT_PLAIN;
-    json_t *whole = json_pack("{s:i, s:s, s:s, s:s}", "format", format, "id", writer->id, "version",
-                              writer->upload->version, "created", created ? created : now);
+    json_t *whole =
+        json_build("{s:i, s:s, s:s, s:s}", "format", format, "id", writer->id, "version",
+                   writer->upload->version, "created", created ? created : now);
     json_t *copy = json_copy((json_t *)(uintptr_t)given); /* shallow: `given` stays as it is */
 
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)

@@ -7,6 +7,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/fault.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/gpus.h"
 #include "gpumem/client.h"
@@ -86,11 +87,11 @@ static int write_suspension_draft(const struct suspend *suspend, json_t *process
 {
     const struct capture_source *source = &suspend->subject.source;
     CLEANUP(free_ptr) char *date = clock_date();
-    json_t *record = json_pack("{ss* si sI ss ss* sI sO so}", "name", suspend->subject.name, "root",
-                               (int)source->root, "root_start",
-                               (json_int_t)source->tree.processes[0].start_time, "suspended", date,
-                               "files", suspend->files, "bytes", (json_int_t)suspend->gpus.memory,
-                               "cuda", suspend->gpus.description, "processes", processes);
+    json_t *record = json_build("{ss* si sI ss ss* sI sO so}", "name", suspend->subject.name,
+                                "root", (int)source->root, "root_start",
+                                (json_int_t)source->tree.processes[0].start_time, "suspended", date,
+                                "files", suspend->files, "bytes", (json_int_t)suspend->gpus.memory,
+                                "cuda", suspend->gpus.description, "processes", processes);
     int r = record ? suspension_write_draft(suspend->subject.directory, record, error)
                    : error_set(error, "system", ENOMEM, "Can't record the suspension");
 
@@ -207,8 +208,8 @@ static json_t *describe_processes(const struct suspend *suspend)
             process_tree_find(&suspend->subject.source.tree, member->pid);
 
         (void)json_array_append_new(
-            list,
-            json_pack("{si sI ss si so*}", "pid", (int)member->pid, "start",
+            list, json_build(
+                      "{si sI ss si so*}", "pid", (int)member->pid, "start",
                       (json_int_t)(process ? process->start_time : 0), "memory_path",
                       device_path_at(member->path)->name, "gpu", (int)member->gpu, "device_objects",
                       suspend->save ? device_save_describe(suspend->save, member->pid) : NULL));

@@ -2,6 +2,7 @@
 #include "workload/phases.h"
 
 #include "basic/clock.h"
+#include "basic/json-build.h"
 
 void phases_begin(struct phases *phases, struct reporter *reporter)
 {
@@ -24,7 +25,7 @@ void phases_end(struct phases *phases)
     if (!phases->name)
         return;
     (void)json_array_append_new(phases->list,
-                                json_pack("{ss sf}", "name", phases->name, "seconds", seconds));
+                                json_build("{ss sf}", "name", phases->name, "seconds", seconds));
     phases->name = NULL;
     reporter_phase_end(phases->reporter, seconds);
 }

@@ -20,6 +20,7 @@
 #include "basic/child.h"
 #include "basic/cleanup.h"
 #include "basic/error-json.h"
+#include "basic/json-build.h"
 #include "basic/log.h"
 #include "basic/text.h"
 #include "criu/find.h"
@@ -97,7 +98,7 @@ static void send_state(struct executor *executor, const struct order *order, con
                        json_t *result)
 {
     json_t *message =
-        json_pack("{ss ss so}", "state", state, "key", order->key, "order", order_to_json(order));
+        json_build("{ss ss so}", "state", state, "key", order->key, "order", order_to_json(order));
 
     if (result)
         (void)json_object_set_new(message, "result", result);
@@ -106,7 +107,7 @@ static void send_state(struct executor *executor, const struct order *order, con
 
 static json_t *failure_result(const struct error *error)
 {
-    json_t *result = json_pack("{sb}", "ok", 0);
+    json_t *result = json_build("{sb}", "ok", 0);
 
     error_to_json(error, result);
     return result;
@@ -139,9 +140,9 @@ static json_t *loss_result(struct executor *executor, const char *key)
     CLEANUP(free_ptr) char *log = journal_read_log(executor->journal, key);
     CLEANUP(free_ptr) char *output = log ? printable_copy(log, strlen(log), LOG_SHOWN) : NULL;
 
-    return json_pack("{sb ss so}", "ok", 0, "code", "operation-lost", "message",
-                     json_sprintf("The process of the operation has ended without a result%s%s",
-                                  output ? "; its output: " : "", output ? output : ""));
+    return json_build("{sb ss so}", "ok", 0, "code", "operation-lost", "message",
+                      json_sprintf("The process of the operation has ended without a result%s%s",
+                                   output ? "; its output: " : "", output ? output : ""));
 }
 
 /* The operation has ended. If it was killed, the journal has no result, and gets one here. */
@@ -270,8 +271,8 @@ static void answer_unreadable(struct executor *executor, const json_t *order,
 
     (void)json_object_set_new(result, "final", json_true());
     log_warning("%s [%s]", error->message, error->code);
-    channel_send(executor->channel, json_pack("{ss sO* so}", "state", "unreadable", "key",
-                                              json_object_get(order, "key"), "result", result));
+    channel_send(executor->channel, json_build("{ss sO* so}", "state", "unreadable", "key",
+                                               json_object_get(order, "key"), "result", result));
 }
 
 struct outcome_search {
@@ -505,7 +506,7 @@ static int set_up_executor(struct executor *executor, int fd, struct error *erro
     loop_add_timer(executor->loop, 0, poll_foreign_operations, executor, &executor->poll);
     loop_add_timer(executor->loop, 0, check_driver, executor, NULL);
     r = journal_each(executor->journal, recover_operation, executor, error);
-    channel_send(executor->channel, json_pack("{ss}", "state", "ready"));
+    channel_send(executor->channel, json_build("{ss}", "state", "ready"));
     find_criu_early(executor);
     memory_trim();
     return r;

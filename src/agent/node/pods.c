@@ -3,6 +3,7 @@
 
 #include "agent/node/parts.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 
 /* Returns a task to its first state. */
@@ -24,8 +25,8 @@ static void task_refuse(struct step *step, struct task *task)
     const struct pod_container *failed = pod_failed_container(task->owner->pod);
 
     json_decref(task->result);
-    task->result = json_pack("{sb ss so}", "ok", 0, "code", "pod-failed", "message",
-                             json_sprintf("Container '%s' of the pod has failed", failed->name));
+    task->result = json_build("{sb ss so}", "ok", 0, "code", "pod-failed", "message",
+                              json_sprintf("Container '%s' of the pod has failed", failed->name));
     task->state = TASK_SETTLED;
     task->notified = true; /* its own container has ended, too */
     task_announce(step, task);
@@ -37,8 +38,8 @@ static void task_give_up(struct step *step, struct task *task)
 {
     if (!task_was_attempted(task)) {
         json_decref(task->result);
-        task->result = json_pack("{sb ss ss}", "ok", 0, "code", "pod-ended", "message",
-                                 "The program ended before it was saved");
+        task->result = json_build("{sb ss ss}", "ok", 0, "code", "pod-ended", "message",
+                                  "The program ended before it was saved");
         task_announce(step, task);
     }
     task->state = TASK_SETTLED;

@@ -12,6 +12,7 @@
 #include "basic/clock.h"
 #include "basic/fault.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/capture.h"
 #include "image/layout.h"
@@ -29,8 +30,9 @@ static char *verdict_text(const struct operation *operation, const char *problem
     char *path = id ? text_format("%s/%s", operation->settings->base_path, id) : NULL;
     CLEANUP(free_ptr) char *date = clock_date();
     CLEANUP(free_ptr) char *valid = problem ? text_to_utf8(problem) : NULL;
-    json_t *verdict = json_pack("{ss* ss* ss sb ss*}", "checkpoint_id", id, "checkpoint_path", path,
-                                "timestamp", date, "success", problem ? 0 : 1, "error", valid);
+    json_t *verdict =
+        json_build("{ss* ss* ss sb ss*}", "checkpoint_id", id, "checkpoint_path", path, "timestamp",
+                   date, "success", problem ? 0 : 1, "error", valid);
     char *text = json_dumps(verdict, JSON_INDENT(2));
 
     json_decref(verdict);

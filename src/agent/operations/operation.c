@@ -6,6 +6,7 @@
 
 #include "basic/catalogue.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 
 void operation_note(struct operation *operation, const char *format, ...)
@@ -96,8 +97,9 @@ int operation_find_container(struct operation *operation, struct error *error)
                               json_string(operation->container.id));
     /* The journal keeps a success as long as this process lives (outcome_is_needed). */
     (void)json_object_set_new(operation->result, "first_process",
-                              json_pack("{si sI}", "pid", (int)operation->container.pid,
-                                        "start_time", (json_int_t)operation->container.start_time));
+                              json_build("{si sI}", "pid", (int)operation->container.pid,
+                                         "start_time",
+                                         (json_int_t)operation->container.start_time));
     if (order->uid && !text_equal(order->uid, operation->container.pod_uid))
         return error_set(error, "pod-replaced", ESTALE,
                          "Pod '%s/%s' was replaced by another pod with the same name",

@@ -7,6 +7,7 @@
 #include "agent/operations/notify.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "proc/process.h"
 #include "protocol/vocabulary.h"
@@ -48,7 +49,7 @@ static const char *const names[] = {
 static char *describe_environment(const char *environment, size_t length)
 {
     json_auto_t *variables = json_object();
-    json_auto_t *context = json_pack("{sO}", "env", variables);
+    json_auto_t *context = json_build("{sO}", "env", variables);
 
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const char *value = process_find_variable(environment, length, names[i]);

@@ -6,6 +6,7 @@
 
 #include "basic/error-json.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "kube/object.h"
 #include "store/store.h"
 
@@ -24,7 +25,7 @@ static json_t *describe_snapshot(const struct snapshot_entry *entry)
 {
     const json_t *container = entry->container;
 
-    return json_pack(
+    return json_build(
         "{ss ss ss ss* ss* sI ss* ss* ss* ss* ss* ss*}", "id", entry->id, "version", entry->version,
         "state", snapshot_state_name(entry->state), "created", entry->created, "problem",
         entry->problem, "bytes", (json_int_t)entry->bytes, "created_at", entry->created,

@@ -3,18 +3,19 @@
 #include "agent/report/job-lease.h"
 #include "agent/report/pod-events.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/log.h"
 #include "protocol/vocabulary.h"
 
 void order_send(struct reconciler *reconciler, const struct order *order)
 {
     channel_send(reconciler->channel,
-                 json_pack("{ss so}", "do", "begin", "order", order_to_json(order)));
+                 json_build("{ss so}", "do", "begin", "order", order_to_json(order)));
 }
 
 void operation_forget(struct reconciler *reconciler, const char *key)
 {
-    channel_send(reconciler->channel, json_pack("{ss ss}", "do", "forget", "key", key));
+    channel_send(reconciler->channel, json_build("{ss ss}", "do", "forget", "key", key));
 }
 
 static void begin_operation(struct reconciler *reconciler, const struct order *order)
@@ -117,7 +118,8 @@ static void carry_out_effect(struct reconciler *reconciler, const struct effect 
         begin_operation(reconciler, &effect->order);
         break;
     case EFFECT_CANCEL_OPERATION:
-        channel_send(reconciler->channel, json_pack("{ss ss}", "do", "cancel", "key", effect->key));
+        channel_send(reconciler->channel,
+                     json_build("{ss ss}", "do", "cancel", "key", effect->key));
         break;
     case EFFECT_FORGET_OPERATION:
         operation_forget(reconciler, effect->key);

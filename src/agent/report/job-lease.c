@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/log.h"
 #include "basic/text.h"
 #include "kube/lease.h"
@@ -68,8 +69,8 @@ static void on_lost(const struct error *error, void *context)
 void job_lease_take(struct job_leases *all, const char *task, const struct pod *pod)
 {
     struct job_lease *lease = allocate(sizeof *lease);
-    json_t *owners = pod->job_uid ? json_pack("[{ss ss ss ss}]", "apiVersion", "batch/v1", "kind",
-                                              "Job", "name", pod->job, "uid", pod->job_uid)
+    json_t *owners = pod->job_uid ? json_build("[{ss ss ss ss}]", "apiVersion", "batch/v1", "kind",
+                                               "Job", "name", pod->job, "uid", pod->job_uid)
                                   : NULL;
     struct kube_lease_options options = {.namespace = pod->namespace,
                                          .name = pod->job,

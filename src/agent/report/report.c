@@ -5,6 +5,7 @@
 
 #include "agent/requests/pod.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/object.h"
 #include "kube/update.h"
@@ -89,10 +90,10 @@ static json_t *condition_patch(struct kube_client *client, const struct report_o
         return NULL;
     /* A strategic merge patch merges conditions by their type, so the others of the pod stay. With
      * the uid, the server refuses the patch for a later pod of the same name. */
-    return json_pack("{s{ss} s{s[{ss ss ss ss* ss}]}}", "metadata", "uid", options->pod->uid,
-                     "status", "conditions", "type", type, "status",
-                     options->pod_state == REPORT_SUCCEEDED ? "True" : "False", "reason",
-                     reason_of(options), "message", options->message, "lastTransitionTime", now);
+    return json_build("{s{ss} s{s[{ss ss ss ss* ss}]}}", "metadata", "uid", options->pod->uid,
+                      "status", "conditions", "type", type, "status",
+                      options->pod_state == REPORT_SUCCEEDED ? "True" : "False", "reason",
+                      reason_of(options), "message", options->message, "lastTransitionTime", now);
 }
 
 static bool is_gone(const struct error *error)

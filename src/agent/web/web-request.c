@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/object.h"
 
@@ -61,14 +62,14 @@ static int respond_json(struct web_request *request, unsigned status, json_t *bo
 
 static int respond_error(struct web_request *request, unsigned status, const char *what)
 {
-    return respond_json(request, status, json_pack("{sb ss}", "success", 0, "error", what));
+    return respond_json(request, status, json_build("{sb ss}", "success", 0, "error", what));
 }
 
 static int answer_health(struct web_request *request)
 {
     return respond_json(
         request, MHD_HTTP_OK,
-        json_pack("{ss ss}", "status", "healthy", "node_name", request->services.settings->node));
+        json_build("{ss ss}", "status", "healthy", "node_name", request->services.settings->node));
 }
 
 /* Ready: the pods are known, and the API server answers. */
@@ -78,8 +79,8 @@ static int answer_ready(struct web_request *request)
     bool connected = reconciler_is_connected(request->services.reconciler);
 
     return respond_json(request, synced && connected ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
-                        json_pack("{sb sb ss}", "synced", synced, "connected", connected,
-                                  "node_name", request->services.settings->node));
+                        json_build("{sb sb ss}", "synced", synced, "connected", connected,
+                                   "node_name", request->services.settings->node));
 }
 
 static int answer_metrics(struct web_request *request)
@@ -167,10 +168,10 @@ static int answer_checkpoint(struct web_request *request)
         message =
             text_format("%s", ok ? "Checkpoint created" : kube_text(request->result, "message"));
         return respond_json(request, ok ? MHD_HTTP_OK : MHD_HTTP_INTERNAL_SERVER_ERROR,
-                            json_pack("{sb ss ss ss* ss*}", "success", ok, "checkpoint_id",
-                                      request->id, "message", ok ? message : "Checkpoint failed",
-                                      "error", ok ? NULL : message, "code",
-                                      kube_text(request->result, "code")));
+                            json_build("{sb ss ss ss* ss*}", "success", ok, "checkpoint_id",
+                                       request->id, "message", ok ? message : "Checkpoint failed",
+                                       "error", ok ? NULL : message, "code",
+                                       kube_text(request->result, "code")));
     }
     if (request->too_large)
         return respond_error(request, MHD_HTTP_CONTENT_TOO_LARGE, "the request is too large");
@@ -197,7 +198,7 @@ static int answer_checkpoints(struct web_request *request)
                              kube_text(request->result, "message"));
     list = json_object_get(request->result, "snapshots");
     return respond_json(request, MHD_HTTP_OK,
-                        json_pack("{sO}", "checkpoints", list ? list : json_null()));
+                        json_build("{sO}", "checkpoints", list ? list : json_null()));
 }
 
 static const struct route {

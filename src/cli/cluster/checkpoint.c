@@ -5,6 +5,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/cluster.h"
 #include "kube/object.h"
@@ -36,9 +37,9 @@ static int save_pod(const struct invocation *invocation, const struct cluster *c
         return r;
     location = cluster_location(cluster, pod, id);
     cluster_print(invocation,
-                  json_pack("{ss ss ss ss ss ss}", "status", "completed", "namespace",
-                            kube_namespace(job), "name", kube_name(pod), "checkpoint_job",
-                            kube_name(job), "checkpoint_id", id, "checkpoint_location", location));
+                  json_build("{ss ss ss ss ss ss}", "status", "completed", "namespace",
+                             kube_namespace(job), "name", kube_name(pod), "checkpoint_job",
+                             kube_name(job), "checkpoint_id", id, "checkpoint_location", location));
     return 0;
 }
 

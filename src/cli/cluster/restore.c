@@ -3,6 +3,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/cluster.h"
 #include "kube/object.h"
@@ -77,9 +78,9 @@ int command_restore_pod(const struct invocation *invocation, struct error *error
         return r;
     location = cluster_location(&cluster, pod, shape.id);
     cluster_print(invocation,
-                  json_pack("{ss ss ss ss ss ss}", "status", waits ? "completed" : "requested",
-                            "namespace", kube_namespace(pod), "name", kube_name(pod), "restore_pod",
-                            kube_name(pod), "checkpoint_id", shape.id, "checkpoint_location",
-                            location));
+                  json_build("{ss ss ss ss ss ss}", "status", waits ? "completed" : "requested",
+                             "namespace", kube_namespace(pod), "name", kube_name(pod),
+                             "restore_pod", kube_name(pod), "checkpoint_id", shape.id,
+                             "checkpoint_location", location));
     return 0;
 }

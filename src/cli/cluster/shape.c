@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/cluster.h"
 #include "cli/output.h"
@@ -22,8 +23,8 @@ static void print_objects(const struct invocation *invocation, json_t *objects)
     if (invocation->json) {
         print_json_object(stdout, json_array_size(objects) == 1
                                       ? json_incref(json_array_get(objects, 0))
-                                      : json_pack("{ss ss sO}", "apiVersion", "v1", "kind", "List",
-                                                  "items", objects));
+                                      : json_build("{ss ss sO}", "apiVersion", "v1", "kind", "List",
+                                                   "items", objects));
         return;
     }
     json_array_foreach(objects, i, object)
@@ -58,7 +59,7 @@ static int print_checkpoint_job(const struct invocation *invocation, const json_
     job = pod_checkpoint_job(&checkpoint, error);
     if (!job)
         return -EINVAL;
-    all = json_pack("[O]", job);
+    all = json_build("[O]", job);
     print_objects(invocation, all);
     return 0;
 }
@@ -67,7 +68,7 @@ static int print_checkpoint_job(const struct invocation *invocation, const json_
 static int shape_single_pod(const struct invocation *invocation, json_t *object,
                             const struct pod_shape *shape, struct error *error)
 {
-    json_auto_t *objects = json_pack("[O]", object), *pod = NULL;
+    json_auto_t *objects = json_build("[O]", object), *pod = NULL;
     int r = pod_manifest_take(objects, &pod, error);
 
     if (r == 0)

@@ -10,6 +10,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/agents.h"
 #include "cli/output.h"
@@ -162,9 +163,9 @@ static int examine_node(const struct invocation *invocation, const struct agent 
     }
     if (r >= 0 && reports)
         (void)json_array_append_new(reports,
-                                    json_pack("{ss ss ss* so*}", "node", agent->node, "agent",
-                                              agent->pod, "trouble", agent->problem, "report",
-                                              agent->problem ? NULL : read_report(output)));
+                                    json_build("{ss ss ss* so*}", "node", agent->node, "agent",
+                                               agent->pod, "trouble", agent->problem, "report",
+                                               agent->problem ? NULL : read_report(output)));
     return r;
 }
 
@@ -182,7 +183,7 @@ int command_doctor_nodes(const struct invocation *invocation, struct error *erro
         worst = r > worst ? r : worst;
     }
     if (r >= 0 && reports)
-        print_json_object(stdout, json_pack("{sO}", "nodes", reports));
+        print_json_object(stdout, json_build("{sO}", "nodes", reports));
     json_decref(reports);
     return r < 0 ? r : worst;
 }

@@ -4,6 +4,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/capture.h"
 #include "cli/capture-request.h"
@@ -18,10 +19,10 @@ static void announce_snapshot(const struct invocation *invocation,
     if (invocation->json) {
         print_json_object(
             stdout,
-            json_pack("{ss ss ss sI sf sf sf sO sO}", "id", result->id, "version", result->version,
-                      "path", result->path, "bytes", (json_int_t)result->bytes, "seconds",
-                      result->seconds, "frozen_seconds", result->frozen_seconds, "cuda_seconds",
-                      result->cuda_seconds, "phases", result->phases, "notes", invocation->notes));
+            json_build("{ss ss ss sI sf sf sf sO sO}", "id", result->id, "version", result->version,
+                       "path", result->path, "bytes", (json_int_t)result->bytes, "seconds",
+                       result->seconds, "frozen_seconds", result->frozen_seconds, "cuda_seconds",
+                       result->cuda_seconds, "phases", result->phases, "notes", invocation->notes));
         return;
     }
     CLEANUP(free_ptr) char *size = text_bytes(result->bytes);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -40,7 +41,7 @@ static void print_deleted(const struct invocation *invocation, const char *id, c
     }
     if (invocation->json)
         print_json_object(stdout,
-                          json_pack("{s:O, s:O}", "deleted", array, "notes", invocation->notes));
+                          json_build("{s:O, s:O}", "deleted", array, "notes", invocation->notes));
     json_decref(array);
 }
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "basic/catalogue.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -51,12 +52,12 @@ static void print_findings_json(const struct findings *findings, const struct ma
             list,
             finding_to_json(finding->code, finding_level_name(finding->level), finding->message));
     }
-    report = json_pack("{s:b, s:o}", "able", findings_count(findings, FINDING_FAILURE) == 0,
-                       "findings", list);
+    report = json_build("{s:b, s:o}", "able", findings_count(findings, FINDING_FAILURE) == 0,
+                        "findings", list);
     if (speed->write > 0)
         (void)json_object_set_new(report, "speed",
-                                  json_pack("{s:f, s:f}", "write_bytes_per_second", speed->write,
-                                            "read_bytes_per_second", speed->read));
+                                  json_build("{s:f, s:f}", "write_bytes_per_second", speed->write,
+                                             "read_bytes_per_second", speed->read));
     print_json_object(stdout, report);
 }
 

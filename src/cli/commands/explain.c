@@ -5,6 +5,7 @@
 
 #include "basic/catalogue.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/exit-status.h"
 #include "cli/invocation.h"
@@ -14,8 +15,8 @@
 
 static json_t *entry_json(const struct catalogue_entry *entry)
 {
-    return json_pack("{s:s, s:s, s:s, s:s}", "code", entry->code, "title", entry->title, "why",
-                     entry->why, "cure", entry->cure);
+    return json_build("{s:s, s:s, s:s, s:s}", "code", entry->code, "title", entry->title, "why",
+                      entry->why, "cure", entry->cure);
 }
 
 static int explain_all(bool json)
@@ -32,7 +33,7 @@ static int explain_all(bool json)
         table_add(table, text_copy(entries[i].title));
     }
     if (list)
-        print_json_object(stdout, json_pack("{s:o}", "codes", list));
+        print_json_object(stdout, json_build("{s:o}", "codes", list));
     else
         table_print(table, stdout);
     table_free(table);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/cluster.h"
 #include "cli/invocation.h"
@@ -23,19 +24,19 @@ static void print_result_json(const struct invocation *invocation, const struct 
         const struct gc_item *item = &result->items[i];
 
         (void)json_array_append_new(
-            items, json_pack("{s:s, s:o, s:o*, s:o, s:I, s:o*}", "kind", gc_kind_name(item->kind),
-                             "id", json_text(item->id), "version",
-                             item->version ? json_text(item->version) : NULL, "path",
-                             json_text(item->path), "bytes", (json_int_t)item->bytes, "problem",
-                             item->problem ? json_text(item->problem) : NULL));
+            items, json_build("{s:s, s:o, s:o*, s:o, s:I, s:o*}", "kind", gc_kind_name(item->kind),
+                              "id", json_text(item->id), "version",
+                              item->version ? json_text(item->version) : NULL, "path",
+                              json_text(item->path), "bytes", (json_int_t)item->bytes, "problem",
+                              item->problem ? json_text(item->problem) : NULL));
     }
     for (size_t i = 0; i < result->kept_count; i++)
-        (void)json_array_append_new(kept,
-                                    json_pack("{s:s, s:O}", "reference", result->kept[i],
-                                              "workload", json_object_get(saved, result->kept[i])));
-    print_json_object(stdout, json_pack("{s:b, s:I, s:o, s:o, s:O}", "dry_run", dry_run, "bytes",
-                                        (json_int_t)result->bytes, "items", items, "kept", kept,
-                                        "notes", invocation->notes));
+        (void)json_array_append_new(kept, json_build("{s:s, s:O}", "reference", result->kept[i],
+                                                     "workload",
+                                                     json_object_get(saved, result->kept[i])));
+    print_json_object(stdout, json_build("{s:b, s:I, s:o, s:o, s:O}", "dry_run", dry_run, "bytes",
+                                         (json_int_t)result->bytes, "items", items, "kept", kept,
+                                         "notes", invocation->notes));
 }
 
 static void print_result(const struct gc_result *result, const json_t *saved, bool dry_run)

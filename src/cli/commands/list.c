@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -18,16 +19,16 @@ static void print_list_json(const struct snapshot_list *list, const char *root, 
         const struct snapshot_entry *entry = &list->entries[i];
 
         (void)json_array_append_new(
-            array, json_pack("{s:o, s:o, s:s, s:o*, s:o*, s:I, s:o}", "id", json_text(entry->id),
-                             "version", json_text(entry->version), "state",
-                             snapshot_state_name(entry->state), "created",
-                             entry->created ? json_text(entry->created) : NULL, "problem",
-                             entry->problem ? json_text(entry->problem) : NULL, "bytes",
-                             (json_int_t)entry->bytes, "reference",
-                             json_sprintf("%s@%s", entry->id, entry->version)));
+            array, json_build("{s:o, s:o, s:s, s:o*, s:o*, s:I, s:o}", "id", json_text(entry->id),
+                              "version", json_text(entry->version), "state",
+                              snapshot_state_name(entry->state), "created",
+                              entry->created ? json_text(entry->created) : NULL, "problem",
+                              entry->problem ? json_text(entry->problem) : NULL, "bytes",
+                              (json_int_t)entry->bytes, "reference",
+                              json_sprintf("%s@%s", entry->id, entry->version)));
     }
-    print_json_object(stdout, json_pack("{s:o, s:o, s:o}", "root", json_text(root), "store",
-                                        json_text(store), "snapshots", array));
+    print_json_object(stdout, json_build("{s:o, s:o, s:o}", "root", json_text(root), "store",
+                                         json_text(store), "snapshots", array));
 }
 
 /* A missing directory is an empty store, but it may also be a typing mistake. */

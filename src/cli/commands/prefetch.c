@@ -4,6 +4,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -31,9 +32,9 @@ int command_prefetch(const struct invocation *invocation, struct error *error)
         return r;
     if (invocation->json) {
         print_json_object(stdout,
-                          json_pack("{s:s, s:s, s:I, s:f}", "id", snapshot_id(snapshot), "version",
-                                    snapshot_version(snapshot), "bytes",
-                                    (json_int_t)snapshot_bytes(snapshot), "seconds", seconds));
+                          json_build("{s:s, s:s, s:I, s:f}", "id", snapshot_id(snapshot), "version",
+                                     snapshot_version(snapshot), "bytes",
+                                     (json_int_t)snapshot_bytes(snapshot), "seconds", seconds));
         return 0;
     }
     bytes = text_bytes(snapshot_bytes(snapshot));

@@ -5,6 +5,7 @@
 
 #include "basic/catalogue.h"
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/capture.h"
 #include "capture/preflight.h"
@@ -66,9 +67,9 @@ static void print_report_json(const struct preflight_report *report)
 
     for (size_t i = 0; i < report->count; i++)
         (void)json_array_append_new(list, preflight_finding_to_json(&report->findings[i]));
-    print_json_object(stdout, json_pack("{s:b, s:o, s:I}", "able",
-                                        preflight_report_count(report, PREFLIGHT_REFUSE) == 0,
-                                        "findings", list, "omitted", (json_int_t)report->omitted));
+    print_json_object(stdout, json_build("{s:b, s:o, s:I}", "able",
+                                         preflight_report_count(report, PREFLIGHT_REFUSE) == 0,
+                                         "findings", list, "omitted", (json_int_t)report->omitted));
 }
 
 int command_preflight(const struct invocation *invocation, struct error *error)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/manifest-view.h"
@@ -35,9 +36,9 @@ static pid_t first_process(const struct workload *workload)
 static json_t *workload_json(const struct workload *workload, const char *state, bool alive,
                              int status)
 {
-    json_t *object = json_pack("{ss ss sO? ss? ss? ss?}", "name", workload->name, "state", state,
-                               "command", workload->command, "started", workload->started, "from",
-                               workload->snapshot, "saved", workload->saved);
+    json_t *object = json_build("{ss ss sO? ss? ss? ss?}", "name", workload->name, "state", state,
+                                "command", workload->command, "started", workload->started, "from",
+                                workload->snapshot, "saved", workload->saved);
 
     if (alive)
         (void)json_object_set_new(object, "pid", json_integer(first_process(workload)));
@@ -82,7 +83,7 @@ int command_ps(const struct invocation *invocation, struct error *error)
         free(*name);
     }
     if (r == 0 && invocation->json)
-        print_json_object(stdout, json_pack("{sO}", "workloads", list));
+        print_json_object(stdout, json_build("{sO}", "workloads", list));
     else if (r == 0)
         table_print(table, stdout);
     free(names);

@@ -6,6 +6,7 @@
 #include "basic/cleanup.h"
 #include "basic/installation.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/attach.h"
 #include "cli/container-choice.h"
@@ -62,10 +63,11 @@ static void announce_restored(const struct invocation *invocation,
     const struct workload *workload = &result->workload;
 
     if (invocation->json && option_flag(invocation, "detach")) {
-        print_json_object(stdout, json_pack("{ss si ss ss sf sO sO}", "name", workload->name, "pid",
-                                            (int)workload->main, "snapshot", result->reference,
-                                            "log", result->log, "seconds", result->seconds,
-                                            "phases", result->phases, "notes", invocation->notes));
+        print_json_object(stdout,
+                          json_build("{ss si ss ss sf sO sO}", "name", workload->name, "pid",
+                                     (int)workload->main, "snapshot", result->reference, "log",
+                                     result->log, "seconds", result->seconds, "phases",
+                                     result->phases, "notes", invocation->notes));
     } else if (option_flag(invocation, "detach")) {
         CLEANUP(free_ptr) char *time = text_duration(result->seconds);
 
@@ -81,11 +83,11 @@ static void announce_container(const struct invocation *invocation,
     CLEANUP(free_ptr) char *time = text_duration(result->seconds);
 
     if (invocation->json)
-        print_json_object(stdout, json_pack("{si si ss sf sO sO sO?}", "pid", (int)result->pid,
-                                            "container_pid", (int)result->inner_pid, "snapshot",
-                                            result->reference, "seconds", result->seconds, "phases",
-                                            result->phases, "notes", invocation->notes, "helper",
-                                            result->helper));
+        print_json_object(stdout, json_build("{si si ss sf sO sO sO?}", "pid", (int)result->pid,
+                                             "container_pid", (int)result->inner_pid, "snapshot",
+                                             result->reference, "seconds", result->seconds,
+                                             "phases", result->phases, "notes", invocation->notes,
+                                             "helper", result->helper));
     else
         (void)printf("process %d, from %s in %s\n", (int)result->pid, result->reference, time);
     (void)fflush(stdout);

@@ -6,6 +6,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/attach.h"
 #include "cli/invocation.h"
@@ -86,8 +87,8 @@ static void announce_started(const struct invocation *invocation, const struct w
 {
     if (invocation->json && option_flag(invocation, "detach"))
         print_json_object(stdout,
-                          json_pack("{ss si ss ss}", "name", workload->name, "pid",
-                                    (int)workload->main, "log", log, "stdio", workload->stdio));
+                          json_build("{ss si ss ss}", "name", workload->name, "pid",
+                                     (int)workload->main, "log", log, "stdio", workload->stdio));
     else if (option_flag(invocation, "detach"))
         (void)printf("%s\n", workload->name);
     (void)fflush(stdout);

@@ -10,6 +10,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/installation.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -57,11 +58,11 @@ static int report_criu(bool json, struct error *error)
         return r;
     version = found.version;
     if (json)
-        print_json_object(
-            stdout,
-            json_pack("{s:{s:o, s:o, s:b}}", "criu", "path", json_text(found.path), "version",
-                      json_sprintf("%u.%u.%u", version / 10000, version / 100 % 100, version % 100),
-                      "private", found.private_copy));
+        print_json_object(stdout, json_build("{s:{s:o, s:o, s:b}}", "criu", "path",
+                                             json_text(found.path), "version",
+                                             json_sprintf("%u.%u.%u", version / 10000,
+                                                          version / 100 % 100, version % 100),
+                                             "private", found.private_copy));
     else
         (void)printf("CRIU %u.%u.%u works here: %s\n", version / 10000, version / 100 % 100,
                      version % 100, found.path);

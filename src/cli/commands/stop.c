@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -86,7 +87,7 @@ int command_stop(const struct invocation *invocation, struct error *error)
     if (r < 0)
         return r;
     if (invocation->json)
-        print_json_object(stdout, json_pack("{ss si sO}", "name", name, "status", status, "notes",
-                                            invocation->notes));
+        print_json_object(stdout, json_build("{ss si sO}", "name", name, "status", status, "notes",
+                                             invocation->notes));
     return 0;
 }

@@ -6,6 +6,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -17,9 +18,9 @@ static void print_suspend_result(const struct invocation *invocation,
     CLEANUP(free_ptr) char *time = text_duration(result->seconds);
 
     if (invocation->json)
-        print_json_object(stdout, json_pack("{ss* si sI sf sO}", "name", result->name, "root",
-                                            (int)result->root, "bytes", (json_int_t)result->bytes,
-                                            "seconds", result->seconds, "phases", result->phases));
+        print_json_object(stdout, json_build("{ss* si sI sf sO}", "name", result->name, "root",
+                                             (int)result->root, "bytes", (json_int_t)result->bytes,
+                                             "seconds", result->seconds, "phases", result->phases));
     else if (result->name)
         (void)printf("%s  %s %s in %s\n", result->name, size, what, time);
     else

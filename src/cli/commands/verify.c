@@ -5,6 +5,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -21,15 +22,15 @@ static void print_report_json(const struct snapshot *snapshot, const struct veri
         const struct verify_finding *finding = &report->findings[i];
 
         (void)json_array_append_new(
-            findings, json_pack("{s:s, s:o, s:o}", "kind", verify_kind_name(finding->kind), "path",
-                                json_text(finding->path), "text",
-                                json_text(finding->text ? finding->text : "")));
+            findings, json_build("{s:s, s:o, s:o}", "kind", verify_kind_name(finding->kind), "path",
+                                 json_text(finding->path), "text",
+                                 json_text(finding->text ? finding->text : "")));
     }
     print_json_object(
-        stdout, json_pack("{s:s, s:s, s:b, s:I, s:I, s:f, s:o}", "id", snapshot_id(snapshot),
-                          "version", snapshot_version(snapshot), "sound", report->count == 0,
-                          "files", (json_int_t)report->files, "bytes", (json_int_t)report->bytes,
-                          "seconds", seconds, "findings", findings));
+        stdout, json_build("{s:s, s:s, s:b, s:I, s:I, s:f, s:o}", "id", snapshot_id(snapshot),
+                           "version", snapshot_version(snapshot), "sound", report->count == 0,
+                           "files", (json_int_t)report->files, "bytes", (json_int_t)report->bytes,
+                           "seconds", seconds, "findings", findings));
 }
 
 static void print_report(const struct snapshot *snapshot, const struct verify_report *report,

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "criu/sockets/image.h"
 #include "criu/sockets/rewrite.h"
@@ -52,17 +53,17 @@ static json_t *describe_listener(const struct saved_socket *socket)
 {
     const Criu__InetSocket *inet = saved_inet(socket);
 
-    return json_pack("{so si ss sb}", "address",
-                     text_json(network_address_text(&socket->local.address)), "port",
-                     (int)socket->local.port, "family", inet->family == AF_INET6 ? "ipv6" : "ipv4",
-                     "v6_only", inet->has_v6_only && inet->v6_only);
+    return json_build("{so si ss sb}", "address",
+                      text_json(network_address_text(&socket->local.address)), "port",
+                      (int)socket->local.port, "family", inet->family == AF_INET6 ? "ipv6" : "ipv4",
+                      "v6_only", inet->has_v6_only && inet->v6_only);
 }
 
 static json_t *describe_connection(const struct saved_socket *socket)
 {
-    return json_pack("{so so ss}", "local", endpoint_json(&socket->local), "remote",
-                     endpoint_json(&socket->remote), "state",
-                     state_name(saved_inet(socket)->state));
+    return json_build("{so so ss}", "local", endpoint_json(&socket->local), "remote",
+                      endpoint_json(&socket->remote), "state",
+                      state_name(saved_inet(socket)->state));
 }
 
 static json_t *describe_foreign(int images, const struct saved_socket *socket)
@@ -83,8 +84,8 @@ static json_t *describe_foreign(int images, const struct saved_socket *socket)
 
 static json_t *describe_datagram(const struct saved_socket *socket)
 {
-    return json_pack("{so so}", "local", endpoint_json(&socket->local), "remote",
-                     socket->remote.port ? endpoint_json(&socket->remote) : json_null());
+    return json_build("{so so}", "local", endpoint_json(&socket->local), "remote",
+                      socket->remote.port ? endpoint_json(&socket->remote) : json_null());
 }
 
 /* An abstract name begins with '@'. Bytes that can't be shown become \xNN. */
@@ -120,8 +121,8 @@ static json_t *describe_unix(const Criu__UnixSocket *socket)
                        : socket->type == SOCK_DGRAM ? "datagram"
                                                     : "packets";
 
-    return json_pack("{so ss ss sb}", "name", name_json(&socket->name), "kind", kind, "type", type,
-                     "listening", socket->state == SAVED_LISTENING);
+    return json_build("{so ss ss sb}", "name", name_json(&socket->name), "kind", kind, "type", type,
+                      "listening", socket->state == SAVED_LISTENING);
 }
 
 static void append_to_list(json_t *root, const char *list, json_t *value)
@@ -172,7 +173,7 @@ static void describe_inet(json_t *root, int images, const struct saved_socket *s
         append_to_list(root, "udp", describe_datagram(socket));
         break;
     default:
-        append_to_list(root, "other", json_pack("{so}", "local", endpoint_json(&socket->local)));
+        append_to_list(root, "other", json_build("{so}", "local", endpoint_json(&socket->local)));
         break;
     }
 }
@@ -185,8 +186,8 @@ int network_describe(int images, json_t **ret, struct error *error)
 
     if (r < 0)
         return r;
-    root = json_pack("{s[] s[] s[] s[] s[] s[] s[]}", "addresses", "listeners", "inside", "foreign",
-                     "udp", "other", "unix");
+    root = json_build("{s[] s[] s[] s[] s[] s[] s[]}", "addresses", "listeners", "inside",
+                      "foreign", "udp", "other", "unix");
     for (size_t i = 0; i < saved.count; i++) {
         const struct saved_socket *socket = &saved.sockets[i];
 

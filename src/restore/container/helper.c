@@ -16,6 +16,7 @@
 #include "basic/file.h"
 #include "basic/installation.h"
 #include "basic/ipc.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "proc/ending.h"
 #include "protocol/nsrestore.h"
@@ -69,8 +70,8 @@ static json_t *mount_list(struct passed_fds *passed, const struct target_mounts 
 
     for (size_t i = 0; i < mounts->count; i++)
         (void)json_array_append_new(list,
-                                    json_pack("{so ss}", "fd", pass_fd(passed, mounts->list[i].fd),
-                                              "point", mounts->list[i].point));
+                                    json_build("{so ss}", "fd", pass_fd(passed, mounts->list[i].fd),
+                                               "point", mounts->list[i].point));
     return list;
 }
 
@@ -106,7 +107,7 @@ static json_t *criu_plan(const struct container_restore *restore, struct passed_
 {
     CLEANUP(free_ptr) char *rights = describe_rights(restore);
 
-    return json_pack(
+    return json_build(
         "{ss ss ss? ss? ss? so so so so so si si}", "binary", restore->common.criu.path, "inside",
         inside, "plugins", restore->common.gpus.plugins, "security_module",
         restore->authority.module, "rights", rights, "images",
@@ -186,12 +187,12 @@ static int start_with_plan(struct container_restore *restore, const int *inherit
     if (r < 0)
         return r;
     whole =
-        json_pack("{so so so so so so so}", "process", pass_fd(&passed, restore->target.process),
-                  "holder", pass_fd(&passed, restore->stopper.socket), "namespaces",
-                  namespace_names(&restore->target, restore->common.plan.system_v), "mounts",
-                  mount_list(&passed, &restore->mounts), "criu",
-                  criu_plan(restore, &passed, inherited, inside), "carrier",
-                  pass_fd(&passed, restore->criu_sender), "control", pass_fd(&passed, control));
+        json_build("{so so so so so so so}", "process", pass_fd(&passed, restore->target.process),
+                   "holder", pass_fd(&passed, restore->stopper.socket), "namespaces",
+                   namespace_names(&restore->target, restore->common.plan.system_v), "mounts",
+                   mount_list(&passed, &restore->mounts), "criu",
+                   criu_plan(restore, &passed, inherited, inside), "carrier",
+                   pass_fd(&passed, restore->criu_sender), "control", pass_fd(&passed, control));
     plan_fd = r = write_plan(whole, error);
     json_decref(whole);
     if (r < 0)

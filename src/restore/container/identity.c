@@ -20,6 +20,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "container/query-inside.h"
@@ -44,9 +45,9 @@ static json_t *describe_identity(const struct container_restore *restore)
                    random[1]);
     (void)strftime(now, sizeof now, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &parts));
     (void)container_query_host_name(restore->target.process, &host, NULL);
-    return json_pack("{si ss ss ss ss* sO}", "format", 1, "generation", generation, "snapshot",
-                     snapshot, "restored", now, "host_name", host, "addresses",
-                     restore->target.addresses);
+    return json_build("{si ss ss ss ss* sO}", "format", 1, "generation", generation, "snapshot",
+                      snapshot, "restored", now, "host_name", host, "addresses",
+                      restore->target.addresses);
 }
 
 /* Writes a file that the owner of the target's first process can read, and no other user: the
