@@ -34,6 +34,11 @@ static bool is_printable(const unsigned char *c, size_t length)
 {
     if (length == 0 || (length == 1 && (c[0] < 0x20 || c[0] == 0x7f)))
         return false;
+    /* U+202A to U+202E and U+2066 to U+2069 reorder the text around them. */
+    if (length == 3 && c[0] == 0xe2 &&
+        ((c[1] == 0x80 && c[2] >= 0xaa && c[2] <= 0xae) ||
+         (c[1] == 0x81 && c[2] >= 0xa6 && c[2] <= 0xa9)))
+        return false;
     return !(length == 2 && c[0] == 0xc2 && c[1] < 0xa0);
 }
 
