@@ -75,6 +75,19 @@ static int check_mount_names(const struct container_view *view, struct error *er
     return 0;
 }
 
+static int check_tmpfs_count(const struct container_view *view, struct error *error)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < view->mounts.count; i++)
+        count += view->roles[i] == MOUNT_MEMORY;
+    if (count > CONTAINER_TMPFS_MAXIMUM)
+        return error_set(error, "tmpfs-many", 0,
+                         "The container has %zu tmpfs mounts; the limit is %d", count,
+                         CONTAINER_TMPFS_MAXIMUM);
+    return 0;
+}
+
 static struct credentials read_credentials(pid_t pid)
 {
     struct credentials credentials = CREDENTIALS_INIT;
@@ -128,6 +141,8 @@ int capture_container_find(const struct capture_request *request, struct capture
                 : check_ptrace_capability(&source->container->view, first, error);
     if (r == 0)
         r = check_mount_names(&source->container->view, error);
+    if (r == 0)
+        r = check_tmpfs_count(&source->container->view, error);
     if (r == 0)
         (void)find_upper(request, source->container, &source->container->no_upper);
     return r;

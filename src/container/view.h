@@ -79,3 +79,6 @@ void container_unlink(int root, const char *path);
 
 /* Returns "root", "memory" and so on. */
 const char *mount_role_name(enum mount_role role);
+
+/* The number of mounts with the role MOUNT_MEMORY that a snapshot may have. */
+enum { CONTAINER_TMPFS_MAXIMUM = 64 };

@@ -6,6 +6,8 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/select.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -212,10 +214,15 @@ int criu_find(struct criu_installation *ret_installation, struct error *error)
 {
     const char *chosen = getenv("STASIS_CRIU");
     struct buffer reasons = BUFFER_INIT(16384);
+    struct rlimit files;
     int interrupted, r = -ENOENT;
 
     if (geteuid() != 0)
         return error_set(error, "not-root", EPERM, "Only root can test CRIU");
+    /* The code that Stasis adds to CRIU uses high descriptors. */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_max < FD_SETSIZE)
+        return error_set(error, "descriptor-too-high", EMFILE,
+                         "CRIU needs a hard limit of at least %d open files", FD_SETSIZE);
     /* Those that have failed before are tried again when there is nothing else to try. */
     for (int again = 0; again < 2 && r < 0 && reasons.length == 0; again++)
         r = chosen && *chosen

@@ -455,6 +455,11 @@ def test_closed_directory_in_tmpfs(case):
     equal((os.stat(closed).st_mode & 0o777, os.listdir(closed)), (0, ["b"]))
 
 
+def test_too_many_tmpfs(case):
+    source, _ = start(case, usual(case), "busybox", COUNTER, tmpfs=[f"/m{n}" for n in range(65)])
+    case.product.refused("tmpfs-many", "checkpoint", "--pid", source.pid, "--id", "one")
+
+
 def test_personalities(case):
     """The first process of a container counts like any other."""
     script = "setarch -R sh -c 'echo ready; exec sleep 1000'; true"

@@ -152,6 +152,16 @@ def file_only_mapped(directory):
         os.close(descriptor)
 
 
+def file_high_and_unnamed(directory):
+    os.dup2(os.open(directory, os.O_RDWR | os.O_TMPFILE), 1020)
+
+
+def file_with_odd_link(directory):
+    os.open(directory + "/opened", os.O_RDWR | os.O_CREAT)
+    os.link(directory + "/opened", os.fsencode(directory) + b"/caf\xe9")
+    os.unlink(directory + "/opened")
+
+
 def file_sizes(directory):
     """A snapshot has digests of small files only."""
     for name, size in (("small", 4096), ("large", 5 << 20), (os.fsdecode(b"caf\xe9"), 4096)):

@@ -154,6 +154,39 @@ def same_size_and_time(case, name, replaced, code):
     equal(code in done.stderr if code else "note:" not in done.stderr, True, done.stderr)
 
 
+def fifo_instead(case):
+    case.start()
+    snapshot = case.product.checkpoint("w")
+    os.unlink(case.files + "/library")
+    os.mkfifo(case.files + "/library")
+    done = case.product.start("restore", snapshot["id"], "--detach", "--any-files")
+    equal("library is no longer a regular file" in done.stderr, True, done.stderr)
+
+
+def hard_limit_of_descriptors(case):
+    case.start()
+    done = subprocess.run(["prlimit", "--nofile=1024", case.product.program, "--root", case.product.root,
+                           "checkpoint", "w"], capture_output=True, text=True, check=False)
+    equal((done.returncode, "code: descriptor-too-high" in done.stderr), (3, True), done.stderr)
+
+
+def images_locked(case):
+    """Another restore has the lock for the names of deleted files."""
+    case.start()
+    snapshot = case.product.checkpoint("w")
+    done = subprocess.run(["flock", "--close", snapshot["path"] + "/criu", case.product.program, "--root",
+                           case.product.root, "restore", "w", "--detach", "--timeout", "1"],
+                          capture_output=True, text=True, timeout=60, check=False)
+    equal("code: restore-timeout" in done.stderr, True, done.stderr)
+
+
+def link_in_latin_1(case):
+    source = case.start()
+    equal(case.product.refusal("w"), "text-not-utf8")
+    source.expect(1)
+    equal(os.listdir(os.fsencode(case.files)), [b"caf\xe9"], "names")
+
+
 def name_in_latin_1(case):
     same_size_and_time(case, os.fsdecode(b"caf\xe9"), False, "file-changed")
 
@@ -381,6 +414,10 @@ ROWS = [
     ("file_sizes", same_size_and_time, "small", True, None),
     ("file_sizes", same_size_and_time, "large", False, "file-differs"),
     ("file_sizes", same_size_and_time, "large", True, "file-differs"),
+    ("file_kinds", fifo_instead),
+    ("file_high_and_unnamed", hard_limit_of_descriptors),
+    ("file_high_and_unnamed", images_locked),
+    ("file_with_odd_link", link_in_latin_1),
     ("file_sizes", name_in_latin_1),
     ("file_only_mapped", written_twice, "state"),
     ("file_log", written_twice),

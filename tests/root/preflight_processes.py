@@ -40,6 +40,18 @@ def open_until(free):
         pass
 
 
+@case("limit-memory")
+def no_private_memory_left():
+    resource.setrlimit(resource.RLIMIT_DATA, (100000, -1))
+
+
+@case("path-too-long", dump="fails")
+def long_current_directory():
+    for _ in range(21):
+        os.mkdir("d" * 200)
+        os.chdir("d" * 200)
+
+
 @case("limit-descriptors", dump="fails")
 def no_descriptor_free():
     open_until(1)

@@ -457,11 +457,12 @@ def attribute_of_link(_):
 def odd_shared_files(_):
     """An exabyte of holes, a large file, a device, and the file of a closed socket."""
     sparse, large = (os.open(f"/dev/shm/{name}", os.O_RDWR | os.O_CREAT) for name in ("sparse", "large"))
-    os.pwrite(sparse, b"end", 1 << 60)
+    os.pwrite(sparse, b"end", 1 << 44)
+    os.ftruncate(sparse, 1 << 60)
     os.write(large, os.urandom(40 << 20))
     os.mknod("/dev/shm/device", 0o20600, os.makedev(1, 3))
     os.mknod("/dev/shm/socket", 0o140600)
-    return lambda: (sorted(os.listdir("/dev/shm")), os.pread(sparse, 9, 1 << 60), hash(os.pread(large, 1 << 26, 0)))
+    return lambda: (sorted(os.listdir("/dev/shm")), os.pread(sparse, 9, 1 << 44), hash(os.pread(large, 1 << 26, 0)))
 
 
 def unreadable_key(directory):

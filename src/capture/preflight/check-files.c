@@ -327,6 +327,9 @@ static void check_current_directory(struct inspection *inspection,
     char path[PATH_MAX + sizeof DELETED];
     ssize_t n = readlinkat(inspected->directory, file.link, path, sizeof path - 1);
 
+    if (n < 0 && errno == ENAMETOOLONG)
+        finding_add(inspection, "path-too-long", PREFLIGHT_REFUSE, inspected->process, NULL,
+                    "its current directory");
     if (n < 0 || !stat_used_file(inspected, &file))
         return;
     path[n] = 0;

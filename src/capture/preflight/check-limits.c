@@ -6,8 +6,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <linux/capability.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 
 #include "basic/cleanup.h"
@@ -121,6 +123,38 @@ static void check_memory_limit(struct inspection *inspection, const struct inspe
                 "it has used up its address space, which is limited to %s", limit_text);
 }
 
+static void check_data_limit(struct inspection *inspection, const struct inspected *inspected)
+{
+    pid_t pid = inspected->process->pid;
+    uint64_t limit, needed = memory_needed(&inspected->mappings);
+
+    if (!limit_read(pid, RLIMIT_DATA, &limit) || limit == 0)
+        return;
+    for (size_t i = 0; i < inspected->mappings.count; i++) {
+        const struct mapping *mapping = &inspected->mappings.mappings[i];
+
+        if (mapping->writable && !mapping->shared)
+            needed += mapping->end - mapping->start;
+    }
+    if (needed > limit)
+        finding_add(inspection, "limit-memory", PREFLIGHT_REFUSE, inspected->process,
+                    text_format("prlimit --pid %d --data=%" PRIu64 ":", (int)pid, needed),
+                    "it has reached its limit of private memory");
+}
+
+static void check_path_limit(struct inspection *inspection, const struct inspected *inspected)
+{
+    enum { LINE_START = 80 }; /* CRIU reads lines of /proc/PID/smaps into one page */
+
+    for (size_t i = 0; i < inspected->mappings.count; i++) {
+        const char *name = inspected->mappings.mappings[i].name;
+
+        if (LINE_START + strlen(name) >= PATH_MAX)
+            finding_add(inspection, "path-too-long", PREFLIGHT_REFUSE, inspected->process, NULL,
+                        "it has mapped %.60s...", name);
+    }
+}
+
 static void check_mapping_limit(struct inspection *inspection, const struct inspected *inspected)
 {
     CLEANUP(free_ptr) char *text = NULL;
@@ -145,6 +179,8 @@ void check_limits(struct inspection *inspection)
         check_highest_descriptor(inspection, &inspection->processes[i], descriptors);
         check_descriptor_limit(inspection, &inspection->processes[i]);
         check_memory_limit(inspection, &inspection->processes[i]);
+        check_data_limit(inspection, &inspection->processes[i]);
+        check_path_limit(inspection, &inspection->processes[i]);
         check_mapping_limit(inspection, &inspection->processes[i]);
     }
 }

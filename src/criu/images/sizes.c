@@ -32,7 +32,8 @@ struct resized_files {
     struct unlinked_files unlinked; /* CRIU opens these by another name, or creates them again */
     struct resized_file *list;
     size_t count;
-    bool changed; /* files.img has to be replaced */
+    char *other_type; /* name of the first file that is of another type now; NULL: none */
+    bool changed;     /* files.img has to be replaced */
 };
 
 static void resized_files_done(struct resized_files *files)
@@ -40,6 +41,7 @@ static void resized_files_done(struct resized_files *files)
     for (size_t i = 0; i < files->count; i++)
         free(files->list[i].name);
     free(files->list);
+    free(files->other_type);
     unlinked_files_done(&files->unlinked);
 }
 
@@ -89,6 +91,10 @@ static int copy_file_entry(struct resized_files *files, Criu__FileEntry *entry,
 
     if (!stat_present_file(files, entry, &now))
         return image_append(out, message, length);
+    /* CRIU would wait for ever when it opens a FIFO in place of a file. */
+    if (file->has_mode && S_ISREG(file->mode) && !S_ISREG(now.st_mode) && !files->other_type &&
+        !text_starts_with(file->name, "/proc/"))
+        files->other_type = text_copy(file->name);
     resized = accepts_size(files->request, file, &now);
     permissions = has_other_permissions(file, &now);
     if (!resized && !permissions)
@@ -208,6 +214,9 @@ int criu_images_accept_sizes(const struct criu_sizes_request *request, struct er
     CLEANUP(buffer_done) struct buffer out = BUFFER_INIT(IMAGE_MAXIMUM);
     int r = read_sizes(&files, &out, error);
 
+    if (r == 0 && files.other_type)
+        return error_set(error, "file-changed", 0, "%s is no longer a regular file",
+                         files.other_type);
     if (r < 0 || !files.changed)
         return r;
     r = check_all_mappings(&files, error);

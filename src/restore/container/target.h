@@ -16,7 +16,7 @@ struct target_mount {
     const char *point;
 };
 
-enum { TARGET_MOUNTS_MAXIMUM = 64 };
+enum { TARGET_MOUNTS_MAXIMUM = CONTAINER_TMPFS_MAXIMUM };
 
 /* tmpfs mounts with the contents from the snapshot, not attached yet. */
 struct target_mounts {
