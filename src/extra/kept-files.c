@@ -190,6 +190,25 @@ static bool is_permitted_for_target(const struct restore_job *provide, int direc
     return !creator || rootfs_entry_is_permitted(&target, &named, creator);
 }
 
+static int restore_entry_if_permitted(struct restore_job *provide, int directory,
+                                      const struct rootfs_entry *entry, struct error *error)
+{
+    struct stat st;
+    /* Without capabilities, even the owner can't fill a read-only directory. */
+    bool opened = creator_is_unprivileged(provide->options->creator) &&
+                  fstat(directory, &st) == 0 && !(st.st_mode & S_IWUSR) &&
+                  was_restored(provide->made, &st) &&
+                  fchmodat(directory, ".", st.st_mode | S_IWUSR, 0) == 0;
+    int r = 0;
+
+    if (is_permitted_for_target(provide, directory, entry))
+        r = entry->kind == ENTRY_HARD_LINK ? restore_hard_link(provide, directory, entry, error)
+                                           : restore_entry(provide, directory, entry, error);
+    if (opened && fchmodat(directory, ".", st.st_mode, 0) < 0 && r == 0)
+        r = rootfs_apply_error(error, errno, entry->path);
+    return r;
+}
+
 static int restore_entry_if_missing(struct restore_job *provide, const struct rootfs_entry *entry,
                                     struct error *error)
 {
@@ -210,11 +229,9 @@ static int restore_entry_if_missing(struct restore_job *provide, const struct ro
         }
         return 0;
     }
-    if (exists || (provide->contents && !is_restored_directory(provide->made, directory)) ||
-        !is_permitted_for_target(provide, directory, entry))
+    if (exists || (provide->contents && !is_restored_directory(provide->made, directory)))
         return 0;
-    return entry->kind == ENTRY_HARD_LINK ? restore_hard_link(provide, directory, entry, error)
-                                          : restore_entry(provide, directory, entry, error);
+    return restore_entry_if_permitted(provide, directory, entry, error);
 }
 
 int kept_files_restore(int archive, int root, const struct rootfs_apply_options *options,

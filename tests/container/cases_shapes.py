@@ -455,6 +455,17 @@ def test_closed_directory_in_tmpfs(case):
     equal((os.stat(closed).st_mode & 0o777, os.listdir(closed)), (0, ["b"]))
 
 
+def test_read_only_directory_in_new_volume(case):
+    first, second = case.volume(), case.volume()
+    for volume in (first, second):
+        volume.chmod(0o777)
+    script = "mkdir /data/a; echo x >/data/a/b; exec 3</data/a/b; chmod 555 /data/a; echo ready; sleep 1000"
+    source, _ = start(case, usual(case), "busybox", ["sh", "-c", script], user="1000:1000", mounts=[(first, "/data")])
+    case.checkpoint_and_end(source)
+    case.restore(case.target(usual(case), "busybox", user="1000:1000", mounts=[(second, "/data")]), "one")
+    equal(((second / "a").stat().st_mode & 0o777, (second / "a/b").read_text()), (0o555, "x\n"))
+
+
 def test_too_many_tmpfs(case):
     source, _ = start(case, usual(case), "busybox", COUNTER, tmpfs=[f"/m{n}" for n in range(65)])
     case.product.refused("tmpfs-many", "checkpoint", "--pid", source.pid, "--id", "one")
@@ -559,3 +570,6 @@ def cases(kinds):
     yield "podman without root", test_podman_without_root
     yield "files that are endless holes", test_endless_files
     yield "names that are no text", test_odd_names
+    yield "a closed directory in a tmpfs", test_closed_directory_in_tmpfs
+    yield "a read-only directory in a new volume", test_read_only_directory_in_new_volume
+    yield "too many tmpfs mounts", test_too_many_tmpfs

@@ -157,8 +157,10 @@ def file_high_and_unnamed(directory):
 
 
 def file_with_odd_link(directory):
+    directory += os.fsdecode(b"/caf\xe9")
+    os.mkdir(directory)
     os.open(directory + "/opened", os.O_RDWR | os.O_CREAT)
-    os.link(directory + "/opened", os.fsencode(directory) + b"/caf\xe9")
+    os.link(directory + "/opened", directory + "/other")
     os.unlink(directory + "/opened")
 
 

@@ -184,7 +184,7 @@ def link_in_latin_1(case):
     source = case.start()
     equal(case.product.refusal("w"), "text-not-utf8")
     source.expect(1)
-    equal(os.listdir(os.fsencode(case.files)), [b"caf\xe9"], "names")
+    equal(os.listdir(os.fsencode(case.files) + b"/caf\xe9"), [b"other"], "names")
 
 
 def name_in_latin_1(case):
