@@ -180,11 +180,9 @@ def images_locked(case):
     equal("code: restore-timeout" in done.stderr, True, done.stderr)
 
 
-def link_in_latin_1(case):
-    source = case.start()
-    equal(case.product.refusal("w"), "text-not-utf8")
-    source.expect(1)
-    equal(os.listdir(os.fsencode(case.files) + b"/caf\xe9"), [b"other"], "names")
+def store_in_latin_1(case):
+    case.start()
+    equal(case.product.refusal("w", "--store", case.files + os.fsdecode(b"/caf\xe9")), "text-not-utf8")
 
 
 def name_in_latin_1(case):
@@ -417,7 +415,7 @@ ROWS = [
     ("file_kinds", fifo_instead),
     ("file_high_and_unnamed", hard_limit_of_descriptors),
     ("file_high_and_unnamed", images_locked),
-    ("file_with_odd_link", link_in_latin_1),
+    ("file_log", store_in_latin_1),
     ("file_sizes", name_in_latin_1),
     ("file_only_mapped", written_twice, "state"),
     ("file_log", written_twice),
