@@ -196,7 +196,7 @@ static int inspect_source(struct capture *capture, struct error *error)
     r = capture_source_lock(&capture->source, error);
     if (r < 0)
         return r;
-    r = capture_source_read(capture->request->state, &capture->source, error);
+    r = capture_source_read(capture->request, &capture->source, error);
     if (r < 0)
         return r;
     /* Only for information, so it is read before the freeze, and a failure is ignored. */
@@ -633,7 +633,7 @@ int capture_preflight(const struct capture_request *request, struct preflight_re
     r = capture_source_find(request, &capture.source, error);
     if (r < 0)
         return r;
-    r = capture_source_read(request->state, &capture.source, error);
+    r = capture_source_read(request, &capture.source, error);
     if (r < 0)
         return r;
     r = capture_gpus_find(&capture.source, &capture.gpus, error);

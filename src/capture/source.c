@@ -16,6 +16,7 @@
 #include "basic/fault.h"
 #include "basic/text.h"
 #include "capture/container.h"
+#include "capture/file-servers.h"
 #include "proc/ending.h"
 #include "records/suspensions.h"
 
@@ -169,12 +170,15 @@ static int source_check_left_behind(const struct capture_source *source, struct 
     return 0;
 }
 
-int capture_source_read(const char *state, struct capture_source *source, struct error *error)
+int capture_source_read(const struct capture_request *request, struct capture_source *source,
+                        struct error *error)
 {
     int r = process_tree_read(source->root, &source->tree, error);
 
     if (r == 0)
-        r = source_check_suspended(state, source, error);
+        r = source_check_suspended(request->state, source, error);
+    if (r == 0)
+        r = file_servers_check(&source->tree, capture_timeout(request), error);
     if (r < 0)
         return r;
     r = source->container ? capture_container_check_others(source, error)

@@ -43,7 +43,8 @@ int capture_source_lock(struct capture_source *source, struct error *error);
 /* Reads the processes and their connections to others. `state`: the directory with the state of
  * workloads. Errors: "workload-suspended"; "left-behind" or "container-exec" if some processes of
  * the source are not in its tree. */
-int capture_source_read(const char *state, struct capture_source *source, struct error *error);
+int capture_source_read(const struct capture_request *request, struct capture_source *source,
+                        struct error *error);
 
 /* Reads the list of processes again: some may have started or ended since. When the tree is frozen,
  * the list is final. */

@@ -156,12 +156,8 @@ def file_high_and_unnamed(directory):
     os.dup2(os.open(directory, os.O_RDWR | os.O_TMPFILE), 1020)
 
 
-def file_with_odd_link(directory):
-    directory += os.fsdecode(b"/caf\xe9")
-    os.mkdir(directory)
-    os.open(directory + "/opened", os.O_RDWR | os.O_CREAT)
-    os.link(directory + "/opened", directory + "/other")
-    os.unlink(directory + "/opened")
+def file_by_path(directory):
+    os.open(directory, os.O_PATH)
 
 
 def file_sizes(directory):

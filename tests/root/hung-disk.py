@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A disk that stops working while a snapshot is flushed does not keep the source frozen."""
 import contextlib
+import ctypes
 import glob
 import os
 import pathlib
@@ -64,3 +65,22 @@ def test_source_continues_while_the_disk_hangs(code):
             source.expect(1)
         contains(command.communicate(timeout=180)[1], f"code: {code}")
         equal(list(store.glob("w/**/*")), [], "what is left of the snapshot")
+
+
+@needs_root
+def test_file_server_that_hangs():
+    if not os.path.exists("/dev/fuse"):
+        raise Skip("this machine has no FUSE")
+    libc = ctypes.CDLL(None)
+    equal(libc.unshare(0x20000), 0, "a mount namespace")  # other programs must not meet the mount
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    with (Case(WORKLOAD.with_name("files-workload.py"), "file_by_path") as case,
+          open("/dev/fuse", "r+b", buffering=0) as server):
+        options = f"fd={server.fileno()},rootmode=40000,user_id=0,group_id=0"
+        equal(libc.mount(b"silent", case.files.encode(), b"fuse", 0, options.encode()), 0, "mount")
+        try:
+            source = case.start()
+            equal(case.product.refusal("w", "--timeout", "1"), "file-server-hung")
+            source.expect(1)
+        finally:
+            libc.umount2(case.files.encode(), 2)  # MNT_DETACH
