@@ -132,10 +132,13 @@ int helper_poll(struct helper *helper, const struct progress *progress)
     return helper->ended;
 }
 
-int helper_finish(struct helper *helper, const struct progress *progress, struct error *error)
+int helper_await(struct helper *helper, int fd, const struct progress *progress,
+                 struct error *error)
 {
-    while (!helper->ended) {
-        struct pollfd item = {.fd = helper->leaf.socket, .events = POLLIN};
+    struct pollfd waits[] = {{.fd = helper->leaf.socket, .events = POLLIN},
+                             {.fd = fd, .events = POLLIN}};
+
+    while (!helper->ended && !waits[1].revents) {
         int r = interrupt_check(error);
 
         if (r < 0) {
@@ -145,10 +148,19 @@ int helper_finish(struct helper *helper, const struct progress *progress, struct
                 leaf_done(&helper->leaf);
             return r;
         }
-        if (poll(&item, 1, INTERRUPT_CHECK_MSEC) == 0)
+        if (poll(waits, 2, INTERRUPT_CHECK_MSEC) == 0)
             (void)kill(helper->leaf.pid, SIGCONT); /* it may have been stopped by a signal */
         (void)helper_poll(helper, progress);
     }
+    return 0;
+}
+
+int helper_finish(struct helper *helper, const struct progress *progress, struct error *error)
+{
+    int r = helper_await(helper, -1, progress, error);
+
+    if (r < 0)
+        return r;
     if (helper->result_length == 0)
         return error_set(error, "helper-died", ECHILD, "A helper process ended without a result");
     return error_unpack(&helper->result, helper->result_length, error);

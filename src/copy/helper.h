@@ -28,6 +28,10 @@ int helper_start(helper_work work, void *context, enum helper_progress progress,
  * helper_finish() should be called, else 0. */
 int helper_poll(struct helper *helper, const struct progress *progress);
 
+/* Waits until `fd` is readable or the work has ended. Errors: "interrupted", as below. */
+int helper_await(struct helper *helper, int fd, const struct progress *progress,
+                 struct error *error);
+
 /* Waits for the end of the work, and returns its result and its error. The process may still
  * release its memory, which takes a while with a GPU; helper_free() waits for that. "interrupted":
  * a signal was recorded (basic/interrupt.h), and the process was killed. "helper-died": it ended

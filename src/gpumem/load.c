@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "basic/file.h"
-#include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "copy/helper.h"
@@ -360,19 +359,11 @@ int device_load_take(struct device_load *load, const struct progress *progress, 
                      struct error *error)
 {
     char byte;
-    ssize_t n;
-    int r;
-
     /* The leaf sends the vaults before it ends, because releasing its contexts takes a while. */
-    do {
-        r = interrupt_check(error);
-        (void)helper_poll(load->helper, progress);
-        n = r < 0 ? r : ipc_receive(load->near, &byte, 1, ret_vaults, load->count, 100);
-    } while (n == -EAGAIN);
-    if (r < 0)
+    int r = helper_await(load->helper, load->near, progress, error);
+
+    if (r < 0 || ipc_receive(load->near, &byte, 1, ret_vaults, load->count, 0) == 1)
         return r;
-    if (n == 1)
-        return 0;
     r = helper_finish(load->helper, progress, error);
     return r < 0
                ? r
