@@ -283,7 +283,7 @@ static int save_tree(struct capture *capture, struct criu_session *session, stru
 }
 
 /* Lets the source continue before the snapshot is complete. Only processes with device memory still
- * wait, until that has been copied. */
+ * wait, until that has been read. */
 static int resume_source(struct capture *capture, struct criu_session *session, struct error *error)
 {
     int r;
@@ -298,7 +298,8 @@ static int finish_device_memory(struct capture *capture, struct error *error)
 {
     int r = capture_device_memory_finish(capture, error);
 
-    capture->frozen_seconds = clock_seconds_since(capture->frozen_at); /* for the manifest */
+    if (!capture->request->leave_running) /* for the manifest */
+        capture->frozen_seconds = clock_seconds_since(capture->frozen_at);
     return r;
 }
 
@@ -462,10 +463,12 @@ static int capture_steps(struct capture *capture, struct error *error)
     /* A source that continues does so as soon as it is saved, before the snapshot is complete. */
     if (r == 0 && continues)
         resume_result = resume_source(capture, session, &resume_error);
-    if (r == 0)
-        r = finish_device_memory(capture, error);
+    if (r == 0 && continues)
+        r = capture_device_memory_await_read(capture, error);
     if (r == 0 && continues)
         resume_result = return_device_memory(capture, resume_result, &resume_error);
+    if (r == 0)
+        r = finish_device_memory(capture, error);
     if (r == 0)
         r = complete_snapshot(capture, resume_result, error);
     interrupt_set_limit(NULL, NULL);

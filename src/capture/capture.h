@@ -56,6 +56,8 @@ struct capture_request {
     bool skip_in_flight;          /* omit TCP connections that are not accepted yet */
     uint64_t ghost_limit;         /* maximum size of a deleted file in bytes; 0: default */
     enum compression compression; /* of bulk data */
+    uint64_t
+        gpu_buffer; /* with `leave_running`: bytes that may be allocated on each GPU; 0: none */
     bool keep_logs;
     /* patterns of files of a container that are not saved (rootfs/rootfs.h); may be NULL */
     const char *const *exclusions;

@@ -41,6 +41,14 @@ static int check_stored(const struct cuda_group *group, struct error *error)
                            "%zu processes have device memory, which is too many", count);
 }
 
+/* A buffer larger than all device memory of the source would have no use. */
+static uint64_t choose_buffer_size(const struct capture *capture)
+{
+    uint64_t size = capture->request->leave_running ? capture->request->gpu_buffer : 0;
+
+    return capture->gpus.memory > 0 && capture->gpus.memory < size ? capture->gpus.memory : size;
+}
+
 int capture_device_memory_prepare(struct capture *capture, struct error *error)
 {
     struct capture_device_memory *memory = &capture->device_memory;
@@ -48,6 +56,9 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
     struct bulk_writer *bulk;
     int r = check_stored(&capture->gpus.group, error);
 
+    if (capture->request->gpu_buffer > 0 && (count == 0 || capture->gpus.uuid_count == 0))
+        reporter_note(capture->request->reporter,
+                      "the buffer on the GPU is not used [gpu-buffer-unused]");
     if (r < 0 || count == 0)
         return r;
     memory->sources = allocate(count * sizeof *memory->sources);
@@ -57,8 +68,8 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
         return r;
     /* Creating a CUDA context takes long, so the process that copies starts before anything is
      * stopped. */
-    r = device_save_prepare(bulk, capture->gpus.uuids, capture->gpus.uuid_count, &memory->save,
-                            error);
+    r = device_save_prepare(bulk, capture->gpus.uuids, capture->gpus.uuid_count,
+                            choose_buffer_size(capture), &memory->save, error);
     /* A source that continues is only frozen for a short time, so this also waits until that
      * process is ready. */
     return r < 0 || !capture->request->leave_running ? r
@@ -105,6 +116,18 @@ static int finish_stored(struct capture *capture, struct error *error)
         return r;
     r = stored_adopt(snapshot_writer_directory(capture->snapshot.writer), count, bulk, error);
     return r < 0 ? r : fault_point("capture-device-memory-stored", error);
+}
+
+int capture_device_memory_await_read(struct capture *capture, struct error *error)
+{
+    const struct progress progress = phases_progress(capture->request->reporter);
+    int r;
+
+    if (!capture->device_memory.save)
+        return 0;
+    phases_next(&capture->phases, "read device memory");
+    r = device_save_await_read(capture->device_memory.save, &progress, error);
+    return r < 0 ? r : fault_point("capture-device-memory-read", error);
 }
 
 static int finish_direct(struct capture *capture, struct error *error)

@@ -20,7 +20,10 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error);
 /* Starts the copy, once the memory has been handed over. */
 int capture_device_memory_start(struct capture *capture, struct error *error);
 
-/* Waits until all device memory has been copied. */
+/* Waits until a source that continues may change its device memory again. */
+int capture_device_memory_await_read(struct capture *capture, struct error *error);
+
+/* Waits until all device memory is in the snapshot. */
 int capture_device_memory_finish(struct capture *capture, struct error *error);
 
 /* Returns the memory to a source that continues: the same memory at the same addresses. */

@@ -13,10 +13,12 @@ struct gpu_functions {
     stasis_cu_primary_context_retain *primary_context_retain;
     stasis_cu_ctx_set_current *ctx_set_current;
     stasis_cu_device_get_attribute *device_get_attribute;
+    stasis_cu_mem_alloc *mem_alloc;
     stasis_cu_mem_address_reserve *mem_address_reserve;
     stasis_cu_mem_create *mem_create;
     stasis_cu_mem_release *mem_release;
     stasis_cu_mem_map *mem_map;
+    stasis_cu_mem_unmap *mem_unmap;
     stasis_cu_mem_set_access *mem_set_access;
     stasis_cu_mem_export *mem_export;
     stasis_cu_mem_import *mem_import;
@@ -26,6 +28,7 @@ struct gpu_functions {
     stasis_cu_mem_host_unregister *mem_host_unregister;
     stasis_cu_copy_to_host *copy_to_host;
     stasis_cu_copy_to_device *copy_to_device;
+    stasis_cu_copy_async *copy_on_device;
     stasis_cu_set_bytes *set_bytes;
     stasis_cu_stream_create *stream_create;
     stasis_cu_stream_get_context *stream_get_context;

@@ -20,9 +20,9 @@ gpumem_preload = shared_module('stasis-gpumem', gpumem_preload_sources,
   install: true, install_dir: libexecdir)
 endif
 
-gpumem_lib = static_library('gpumem', 'client.c', 'direct.c', 'fill.c', 'gpu.c', 'load.c', 'objects.c',
-  'pieces.c', 'resend.c', 'save.c', 'shared-objects.c', 'storage.c', 'storage-copy.c', 'storage-files.c',
-  'unmovable.c', 'vault.c', 'zeros.c',
+gpumem_lib = static_library('gpumem', 'buffer.c', 'client.c', 'direct.c', 'fill.c', 'gpu.c', 'load.c',
+  'objects.c', 'pieces.c', 'resend.c', 'save.c', 'shared-objects.c', 'storage.c', 'storage-copy.c',
+  'storage-files.c', 'unmovable.c', 'vault.c', 'zeros.c',
   include_directories: source_dir, dependencies: [basic, proc, copy, image, cuda, jansson])
 gpumem = declare_dependency(link_with: gpumem_lib, include_directories: source_dir,
   dependencies: [basic, proc, copy, image, cuda])

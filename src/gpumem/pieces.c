@@ -12,16 +12,61 @@ enum { PENDING_MAXIMUM = 64 }; /* all buffers of a job, because one thread may h
 /* Copies of one GPU finish in the order in which they were started. Those of several GPUs are
  * waited for in that order, too. */
 struct device_reader {
-    const struct device_pieces *pieces;
+    struct device_pieces *pieces;
     stasis_cu_stream streams[VAULT_GPUS];
     stasis_cu_event events[VAULT_GPUS][PENDING_MAXIMUM]; /* created when needed */
     struct copy_request *pending[PENDING_MAXIMUM];       /* a ring */
     size_t first, count;
 };
 
+bool device_piece_has_data(const struct device_piece *piece, size_t number)
+{
+    return !piece->marks || piece->marks[number];
+}
+
+static bool is_moved(const struct device_piece *piece, size_t number)
+{
+    return piece->moved && piece->moved[number];
+}
+
+void device_pieces_notify(struct device_pieces *pieces, const uint64_t *sizes, size_t count,
+                          void (*all_read)(void *context), void *context)
+{
+    uint64_t unread = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        for (size_t k = 0; k < sizes[i] / ZEROS_PIECE; k++) {
+            if (device_piece_has_data(&pieces->list[i], k) && !is_moved(&pieces->list[i], k))
+                unread += ZEROS_PIECE;
+        }
+    }
+    pieces->all_read = all_read;
+    pieces->context = context;
+    atomic_store(&pieces->unread, unread);
+    if (unread == 0)
+        all_read(context);
+}
+
+static stasis_cu_pointer find_request_data(const struct device_piece *piece,
+                                           const struct copy_request *request)
+{
+    size_t number = request->offset / ZEROS_PIECE;
+
+    return is_moved(piece, number) ? piece->moved[number] + request->offset % ZEROS_PIECE
+                                   : piece->pointer + request->offset;
+}
+
+static void count_read_request(struct device_pieces *pieces, const struct copy_request *request)
+{
+    if (pieces->all_read &&
+        !is_moved(&pieces->list[request->object], request->offset / ZEROS_PIECE) &&
+        atomic_fetch_sub(&pieces->unread, request->length) == request->length)
+        pieces->all_read(pieces->context);
+}
+
 static int open_reader(void *endpoint, unsigned thread, void **ret_context, struct error *error)
 {
-    const struct device_pieces *pieces = endpoint;
+    struct device_pieces *pieces = endpoint;
     const struct gpu_functions *cuda = &pieces->gpus->functions;
     struct device_reader *reader = allocate(sizeof *reader);
     stasis_cu_result result = STASIS_CU_SUCCESS;
@@ -63,7 +108,7 @@ static int read_device(void *context, struct copy_request *request)
     stasis_cu_result result = cuda->ctx_set_current(reader->pieces->gpus->list[piece->gpu].context);
 
     if (result == STASIS_CU_SUCCESS)
-        result = cuda->copy_to_host(request->buffer, piece->pointer + request->offset,
+        result = cuda->copy_to_host(request->buffer, find_request_data(piece, request),
                                     request->length, reader->streams[piece->gpu]);
     /* The event shows when the copy is complete. BLOCKING_SYNC: a thread that waits for it sleeps,
      * and leaves the processor to the threads that write files. */
@@ -96,6 +141,8 @@ static int complete_read(void *context, struct copy_request **ret_request, bool 
     request->result = result == STASIS_CU_SUCCESS
                           ? 0
                           : fail_request(reader, request, "cuEventSynchronize", result);
+    if (request->result == 0)
+        count_read_request(reader->pieces, request);
     reader->first = (reader->first + 1) % PENDING_MAXIMUM;
     reader->count--;
     *ret_request = request;
@@ -110,7 +157,7 @@ static uint64_t known_zeros(void *context, void *cursor, size_t index, uint64_t 
     uint64_t zeros = 0;
 
     (void)cursor;
-    while (piece->marks && zeros < length && !piece->marks[(offset + zeros) / ZEROS_PIECE])
+    while (zeros < length && !device_piece_has_data(piece, (offset + zeros) / ZEROS_PIECE))
         zeros += ZEROS_PIECE;
     return zeros < length ? zeros : length;
 }

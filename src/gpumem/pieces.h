@@ -3,6 +3,7 @@
  * thread of the job has a stream on each GPU. For leaf processes only. */
 #pragma once
 
+#include <stdatomic.h>
 #include <sys/types.h>
 
 #include "copy/engine.h"
@@ -16,12 +17,26 @@ struct device_piece {
     size_t gpu;
     stasis_cu_pointer pointer;
     const uint32_t *marks; /* one for each ZEROS_PIECE bytes, 0 if they are zero; NULL: unknown */
+    /* For the same bytes, the address of a copy to read instead (gpumem/buffer.h), or 0. NULL:
+     * there are no copies. */
+    stasis_cu_pointer *moved;
 };
 
 struct device_pieces {
     const struct gpus *gpus;
     const struct device_piece *list;
+    atomic_uint_least64_t unread;    /* bytes of data that are neither moved nor read yet */
+    void (*all_read)(void *context); /* NULL: `unread` is not counted */
+    void *context;
 };
+
+/* Whether the ZEROS_PIECE bytes with this number may be other than zero. */
+bool device_piece_has_data(const struct device_piece *piece, size_t number);
+
+/* Has `all_read` called once, by any thread, as soon as the job no longer needs the memory at
+ * `pointer` of any of its `count` objects. Their sizes are multiples of ZEROS_PIECE. */
+void device_pieces_notify(struct device_pieces *pieces, const uint64_t *sizes, size_t count,
+                          void (*all_read)(void *context), void *context);
 
 /* Returns the source for a copy job. `pieces` has to exist until the job ends. */
 struct copy_endpoint device_pieces_source(struct device_pieces *pieces);

@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "basic/file.h"
-#include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/helper.h"
+#include "gpumem/buffer.h"
 #include "gpumem/gpu.h"
 #include "gpumem/objects.h"
 #include "gpumem/pieces.h"
@@ -25,7 +25,6 @@ enum {
     PENDING = 2,
     THREADS_MAXIMUM = 16,
     PROCESSORS_LEFT = 1, /* for CRIU, which has one thread */
-    INTERRUPT_CHECK_MSEC = 200,
 };
 
 /* A process whose memory is copied. */
@@ -35,12 +34,20 @@ struct saved_process {
     size_t first; /* index of its first object in the list of the leaf */
 };
 
+/* Memory of a source that is mapped into the leaf. */
+struct imported_memory {
+    stasis_cu_handle handle;
+    stasis_cu_pointer pointer;
+    uint64_t size;
+};
+
 struct device_save {
     struct bulk_writer *bulk;
     unsigned threads;
     struct bulk_sink *sink;
     struct stasis_cu_uuid gpu_uuids[VAULT_GPUS];
     size_t gpu_count;
+    uint64_t buffer_size;
     int near, far; /* sockets: vaults go to the leaf */
     struct helper *helper;
     struct saved_process processes[DEVICE_SAVE_PROCESSES];
@@ -54,6 +61,9 @@ struct device_save {
     uint64_t *sizes;
     size_t object_count;
     struct zeros_finder finders[VAULT_GPUS];
+    struct device_buffer buffer;
+    struct imported_memory *imported;
+    size_t imported_count;
 };
 
 /* --- the leaf --- */
@@ -66,6 +76,7 @@ static int map_object(struct device_save *save, const struct device_objects *obj
     int gpu = gpus_require(&save->gpus, &objects->header.gpus[object->gpu], error);
     stasis_cu_handle handle;
     stasis_cu_result result;
+    int r;
 
     if (gpu < 0)
         return gpu;
@@ -74,7 +85,24 @@ static int map_object(struct device_save *save, const struct device_objects *obj
                                              STASIS_CU_MEM_HANDLE_TYPE_POSIX_FD);
     if (result != STASIS_CU_SUCCESS)
         return gpus_failed(&save->gpus, "cuMemImportFromShareableHandle", result, error);
-    return gpus_map(&save->gpus, piece->gpu, handle, object->size, &piece->pointer, error);
+    r = gpus_map(&save->gpus, piece->gpu, handle, object->size, &piece->pointer, error);
+    if (r == 0)
+        save->imported[save->imported_count++] =
+            (struct imported_memory){handle, piece->pointer, object->size};
+    return r;
+}
+
+/* Lets the owner return the memory to the sources. */
+static void release_sources(void *context)
+{
+    const struct device_save *save = context;
+
+    (void)ipc_send(save->far, "", 1, NULL, 0);
+    /* While the buffer is written, this process must not keep memory that a source frees. */
+    for (size_t i = 0; save->buffer.count > 0 && i < save->imported_count; i++) {
+        (void)save->gpus.functions.mem_unmap(save->imported[i].pointer, save->imported[i].size);
+        (void)save->gpus.functions.mem_release(save->imported[i].handle);
+    }
 }
 
 /* Receives an object of the last process. One that others may have, too, is mapped later: only one
@@ -224,6 +252,7 @@ static int receive_processes(struct device_save *save, struct error *error)
 
     save->objects = allocate((count * VAULT_OBJECTS + 1) * sizeof *save->objects);
     save->sizes = allocate((count * VAULT_OBJECTS + 1) * sizeof *save->sizes);
+    save->imported = allocate((count * VAULT_OBJECTS + 1) * sizeof *save->imported);
     for (size_t i = 0; i < count; i++) {
         struct saved_process *process = &save->processes[save->count++];
 
@@ -269,6 +298,9 @@ static int save_memory(void *context, const struct progress *progress, struct er
         return r;
     for (size_t i = 0; i < save->gpus.count; i++)
         zeros_open(&save->gpus, i, &save->finders[i]);
+    r = device_buffer_make(&save->gpus, save->buffer_size, &save->buffer, error);
+    if (r < 0)
+        return r;
     /* Everything that takes long is done. The owner may stop the source now. */
     (void)ipc_send(save->far, "", 1, NULL, 0);
     r = receive_processes(save, error);
@@ -278,9 +310,13 @@ static int save_memory(void *context, const struct progress *progress, struct er
         r = pinned_make(&save->gpus, buffers * PIECE, &pinned, error);
     if (r >= 0)
         r = find_zeros(save, error);
+    if (r >= 0)
+        r = device_buffer_fill(&save->buffer, save->objects, save->sizes, save->object_count,
+                               error);
     if (r < 0)
         return r;
     save->pieces = (struct device_pieces){.gpus = &save->gpus, .list = save->objects};
+    device_pieces_notify(&save->pieces, save->sizes, save->object_count, release_sources, save);
     return copy_run(&(struct copy_job){.sizes = save->sizes,
                                        .count = save->object_count,
                                        .source = device_pieces_source(&save->pieces),
@@ -303,13 +339,15 @@ unsigned device_save_threads(void)
 }
 
 int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *gpus,
-                        size_t gpu_count, struct device_save **ret_save, struct error *error)
+                        size_t gpu_count, uint64_t buffer_size, struct device_save **ret_save,
+                        struct error *error)
 {
     CLEANUP(free_device_save) struct device_save *save = allocate(sizeof *save);
     int r;
 
     save->near = save->far = -1;
     save->bulk = bulk;
+    save->buffer_size = buffer_size;
     save->threads = device_save_threads();
     save->shared_objects = helper_memory(sizeof *save->shared_objects);
     if (!save->shared_objects)
@@ -330,7 +368,7 @@ int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *g
     return 0;
 }
 
-/* The leaf has ended before it was ready, or before it had the vaults. */
+/* The leaf has ended before it has read the memory. */
 static int report_early_end(struct device_save *save, struct error *error)
 {
     int r = helper_finish(save->helper, NULL, error);
@@ -340,17 +378,27 @@ static int report_early_end(struct device_save *save, struct error *error)
                              "The GPU worker has ended too early");
 }
 
-int device_save_await_ready(struct device_save *save, struct error *error)
+/* The leaf sends a byte when it is ready, and another one when it has read the memory. */
+static int await_leaf_message(struct device_save *save, const struct progress *progress,
+                              struct error *error)
 {
     char byte;
-    ssize_t n;
-    int r;
+    int r = helper_await(save->helper, save->near, progress, error);
 
-    do {
-        r = interrupt_check(error);
-        n = r < 0 ? r : ipc_receive(save->near, &byte, 1, NULL, 0, INTERRUPT_CHECK_MSEC);
-    } while (n == -EAGAIN);
-    return r < 0 || n == 1 ? r : report_early_end(save, error);
+    return r < 0 || ipc_receive(save->near, &byte, 1, NULL, 0, 0) == 1
+               ? r
+               : report_early_end(save, error);
+}
+
+int device_save_await_ready(struct device_save *save, struct error *error)
+{
+    return await_leaf_message(save, NULL, error);
+}
+
+int device_save_await_read(struct device_save *save, const struct progress *progress,
+                           struct error *error)
+{
+    return await_leaf_message(save, progress, error);
 }
 
 int device_save_begin(struct device_save *save, const struct device_source *sources, size_t count,

@@ -29,19 +29,25 @@ struct device_source {
 unsigned device_save_threads(void);
 
 /* Starts the leaf. `bulk` has to exist until the save is freed. `gpus`: the GPUs that will be
- * needed. */
+ * needed. `buffer_size`: bytes that it allocates on each of them (gpumem/buffer.h), or 0. */
 int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *gpus,
-                        size_t gpu_count, struct device_save **ret_save, struct error *error);
+                        size_t gpu_count, uint64_t buffer_size, struct device_save **ret_save,
+                        struct error *error);
 
 /* Waits until the leaf is ready, so that its preparations don't prolong the time for which the
  * source is stopped. "gpu-memory-worker" or "cuda-gpu-busy": there is no GPU on which it can work.
- */
+ * "gpu-buffer-room": the buffer does not fit. */
 int device_save_await_ready(struct device_save *save, struct error *error);
 
 /* Starts the copy. The memory was handed over, and no process writes to it. At most
  * DEVICE_SAVE_PROCESSES. */
 int device_save_begin(struct device_save *save, const struct device_source *sources, size_t count,
                       struct error *error);
+
+/* Waits until the leaf has read the memory, or has moved it to its buffer. Then the sources may
+ * change it. Requires device_save_await_ready() and device_save_begin(). */
+int device_save_await_read(struct device_save *save, const struct progress *progress,
+                           struct error *error);
 
 /* Waits for the end of the copy, and registers the extents in `bulk`. */
 int device_save_finish(struct device_save *save, const struct progress *progress,

@@ -39,7 +39,7 @@ HOWS = ("fail", "kill")
 # Of a container that is captured: those that a capture passes with --leave-running, and without.
 # tests/cuda/direct-faults.py passes those of device memory.
 NEVER = {"image-delete", "capture-device-memory", "capture-device-memory-saved",
-         "capture-device-memory-stored"}
+         "capture-device-memory-read", "capture-device-memory-stored"}
 ONLY_LEFT, ONLY_ENDED = {"capture-continued", "capture-resumed"}, {"capture-committed"}
 RESTORE_POINTS_OF_OTHERS = {"restore-record", "restore-device-memory"}
 AFTER_REHEARSAL = {"restore-resumed", "nsrestore-release"}  # when processes already run

@@ -15,7 +15,7 @@ import subprocess
 import time
 
 import pytest
-from preloaded import never_pauses, odd, saved_twice, stopped, taking_part
+from preloaded import never_pauses, odd, on_two_gpus, report_gpus, saved_twice, stopped, taking_part
 
 from harness import Failure, alive, check, wait_until
 
@@ -49,7 +49,8 @@ def fault_capture(source, point, how, *options):
 
 def test_capture_fails_at_every_point(setup):
     source = never_pauses(setup)
-    for point in points_of("capture-", "image-", without=("capture-continued", "capture-resumed")):
+    continuing = ("capture-continued", "capture-device-memory-read", "capture-resumed")
+    for point in points_of("capture-", "image-", without=continuing):
         for how in ("fail", "kill"):
             fault_capture(source, point, how)
 
@@ -205,7 +206,7 @@ def test_program_that_is_stopped_before_its_memory_returns(setup):
     # It gets its memory when it continues, also if the capture has ended by then.
     source = never_pauses(setup)
     running = source.start("checkpoint", source.name, "--leave-running",
-                           fault="capture-device-memory-saved:stop")
+                           fault="capture-device-memory-read:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
     os.kill(source.pid, signal.SIGSTOP)
     wait_until(lambda: stopped(source.pid), "the stop of the program")
@@ -234,7 +235,7 @@ def test_memory_that_returns_at_the_second_attempt(setup):
     # The driver has mapped it, and then refuses access to it.
     source = never_pauses(setup)
     running = source.start("checkpoint", source.name, "--leave-running",
-                           fault="capture-device-memory-saved:stop")
+                           fault="capture-device-memory-read:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
     setup.machine("fail access 999")
     os.kill(running.pid, signal.SIGCONT)
@@ -249,7 +250,7 @@ def test_stacks_that_do_not_fit_for_a_while(setup):
     # The program waits for them. Stacks that can't be freed don't prevent a checkpoint.
     source = odd(setup, "quiet")
     running = source.start("checkpoint", source.name, "--leave-running",
-                           fault="capture-device-memory-saved:stop")
+                           fault="capture-device-memory-read:stop")
     wait_until(lambda: stopped(running.pid), "the end of the copy")
     setup.machine("fail limit 2")
     os.kill(running.pid, signal.SIGCONT)
@@ -260,6 +261,22 @@ def test_stacks_that_do_not_fit_for_a_while(setup):
     source.verify()
     setup.machine("fail limit 999")
     saved_twice(source)
+
+
+@pytest.mark.parametrize("victim", ["snapshotctl", "copier"])
+def test_kill_while_the_buffer_is_written(setup, victim):
+    source = on_two_gpus(setup, "hang blocking-event")
+    running = source.start("checkpoint", source.name, "--leave-running", "--gpu-buffer", "200M",
+                           fault="capture-device-memory-read:stop")
+    wait_until(lambda: stopped(running.pid), "the copy into the buffer")
+    os.kill(running.pid, signal.SIGCONT)
+    source.verify_sums()
+    os.kill(taking_part(running)[victim][0], signal.SIGKILL)
+    check(source.end(running).status != 0, "the checkpoint has succeeded")
+    report_gpus(source)
+    source.settled()
+    source.verify_sums()
+    check(source.call("verify", source.name).code == "snapshot-missing", "a snapshot remains")
 
 
 def test_capture_onto_a_full_disk(setup):

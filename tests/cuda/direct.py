@@ -17,7 +17,8 @@ import sys
 import time
 
 import pytest
-from preloaded import NEVER_PAUSES, Program, never_pauses, odd, saved_twice, stopped, taking_part
+from preloaded import (NEVER_PAUSES, TWO_GPUS, Program, never_pauses, odd, on_two_gpus, report_gpus,
+                       saved_twice, stopped, taking_part)
 from support import GPU_A, GPU_B, WAIT, program, status_field
 
 from harness import alive, check, tree, wait_until
@@ -121,6 +122,47 @@ def test_memory_stays_away_while_it_is_copied(setup):
     source.count += 1
     wait_until(lambda: source.lines()[before:] == [f"ok {source.count}"], "the answer")
     source.verify_sums()
+
+
+def test_source_continues_while_the_buffer_is_written(setup):
+    # Its counters in device memory go on meanwhile. The snapshot has the earlier ones.
+    source = on_two_gpus(setup, "hang blocking-event")
+    running = source.start("checkpoint", source.name, "--leave-running", "--gpu-buffer", "200M",
+                           fault="capture-device-memory-read:stop")
+    wait_until(lambda: stopped(running.pid), "the copy into the buffer")
+    os.kill(running.pid, signal.SIGCONT)
+    source.saved_count = source.count
+    source.verify_sums()
+    check(running.poll() is None, "the checkpoint has ended before the copy")
+    report_gpus(source)
+    done = source.end(running)
+    check(done.status == 0, str(done))
+    source.must("stop", source.name, "--timeout", 0)
+    source.restore()
+    source.verify_sums()
+
+
+@pytest.mark.parametrize("size", ["1M", "11M", "26M"])
+def test_buffer_for_a_part_of_the_memory(setup, size):
+    source = on_two_gpus(setup)
+    answer = source.save("--leave-running", "--gpu-buffer", size)
+    check("gpu-buffer-unused" not in str(answer), str(answer))
+    source.verify_sums()
+    source.must("stop", source.name, "--timeout", 0)
+    source.restore()
+    source.verify_sums()
+
+
+def test_buffer_that_can_not_be_used(setup):
+    source = odd(setup, "quiet")
+    options = ("checkpoint", source.name, "--gpu-buffer", "64M")
+    check(source.call(*options).code == "usage", "a buffer for a source that ends")
+    check("gpu-buffer-unused" in str(source.must(*options, "--leave-running")), "no note")
+    setup.machine(TWO_GPUS[0], f"use {GPU_A} {source.pid} 200", "fail alloc 2")
+    done = source.call(*options, "--leave-running", fault="capture-locked")
+    setup.machine()
+    check(done.code == "gpu-buffer-room", str(done))
+    source.verify()
 
 
 # Memory

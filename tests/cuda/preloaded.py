@@ -7,11 +7,12 @@ import re
 import signal
 import subprocess
 
-from support import WAIT, program, status_field
+from support import GPU_A, GPU_B, WAIT, program, status_field
 
 from harness import Failure, alive, check, tree, wait_until
 
 NEVER_PAUSES = ("--memory", "100,3M,5M", "--segments", 1, "--threads", 3, "--churn")
+TWO_GPUS = (f"gpu {GPU_A} 1000 0 Fake H200", f"gpu {GPU_B} 1000 1 Fake H200")
 
 
 class Done:
@@ -164,6 +165,19 @@ class Program:
 def never_pauses(setup, *more):
     source = Program(setup, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, *more)
     source.verify_sums()
+    return source
+
+
+def report_gpus(source, *rules):
+    """Lets the stand-in report that the program has memory on its first two GPUs."""
+    source.setup.machine(*TWO_GPUS, *(f"use {gpu} {source.pid} 200" for gpu in (GPU_A, GPU_B)),
+                         *rules)
+
+
+def on_two_gpus(setup, *rules):
+    setup.machine(*TWO_GPUS)
+    source = never_pauses(setup, "--gpus", 2)
+    report_gpus(source, *rules)
     return source
 
 

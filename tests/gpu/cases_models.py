@@ -87,12 +87,13 @@ def case_llama_modes(case, env):
 
 
 def pause(case, tool, name, *options):
-    """A checkpoint after which the source continues."""
-    left = tool.call("checkpoint", name, "--leave-running", *options, seconds=150)
-    case.time("checkpoint, the source continues", left["wall"])
-    case.time("frozen meanwhile", left["frozen_seconds"])
-    case.note("its phases", phases_text(left))
-    tool.status("delete", left["id"], "--all-versions")
+    """Checkpoints after which the source continues, without and with a buffer on the GPU."""
+    for label, buffer in (("", ()), (", 16 GiB buffer", ("--gpu-buffer", "16G"))):
+        left = tool.call("checkpoint", name, "--leave-running", *buffer, *options, seconds=150)
+        case.time(f"checkpoint, the source continues{label}", left["wall"])
+        case.time(f"frozen meanwhile{label}", left["frozen_seconds"])
+        case.note("its phases", phases_text(left))
+        tool.status("delete", left["id"], "--all-versions")
 
 
 def llama_by(case, env, path, *options):

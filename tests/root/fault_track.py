@@ -16,7 +16,7 @@ POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.d
 OF_CONTAINERS = {"capture-rootfs", "restore-memory", "restore-rootfs"}
 # What only a program with device memory has: tests/cuda passes these.
 OF_DEVICE_MEMORY = {"capture-device-memory", "capture-device-memory-saved", "capture-device-memory-stored",
-                    "restore-device-memory"}
+                    "capture-device-memory-read", "restore-device-memory"}
 
 
 def points_of(*prefixes, without=()):

@@ -40,7 +40,7 @@ ROUNDS = int(os.environ.get("HISTORY_ROUNDS", "12"))
 POINTS = SOURCE / "src/basic/fault-points.def"
 NOT_PASSED = {"capture-rootfs", "restore-memory", "restore-rootfs", "capture-device-memory",
               "capture-device-memory-saved", "capture-device-memory-stored", "restore-device-memory",
-              "capture-memory", "capture-memory-saved", "restore-resumed"}
+              "capture-device-memory-read", "capture-memory", "capture-memory-saved", "restore-resumed"}
 WORD = (1 << 64) - 1
 COPIES = 3          # that run at the same time
 SNAPSHOTS = 6       # that are kept

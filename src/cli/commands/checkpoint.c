@@ -50,8 +50,11 @@ int command_checkpoint(const struct invocation *invocation, struct error *error)
     /* src/capture is a lower layer than src/restore, so it can't call the rehearsal directly. */
     request.rehearse = option_flag(invocation, "rehearse") ? restore_rehearse : NULL;
     request.keep_logs = option_flag(invocation, "keep-logs");
+    request.gpu_buffer = option_number(invocation, "gpu-buffer");
     request.reporter = invocation->reporter;
     request.exclusions = option_texts(invocation, "exclude", &exclusions);
+    if (request.gpu_buffer > 0 && !request.leave_running)
+        return error_set(error, "usage", 0, "--gpu-buffer requires --leave-running");
     if (member) {
         if (!request.id)
             return error_set(error, "usage", 0, "--member requires --id, the name of the group");

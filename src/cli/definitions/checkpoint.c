@@ -59,6 +59,14 @@ static const struct option_definition checkpoint_options[] = {
      .more = "Without this option, the workload ends as soon as its snapshot is complete. If the "
              "checkpoint fails, the workload always continues.",
      .example = "snapshotctl checkpoint llama --leave-running"},
+    {.name = "gpu-buffer",
+     .value = "BYTES",
+     .type = VALUE_BYTES,
+     .help = "Use this much free memory on each GPU, so that the workload continues sooner",
+     .more = "For --leave-running and the path direct. As much device memory as fits is copied "
+             "within the GPU, and written to the snapshot while the workload runs again. No "
+             "program can allocate the memory of the buffer until the checkpoint ends.",
+     .example = "snapshotctl checkpoint llama --leave-running --gpu-buffer 16G"},
     {.name = "compress",
      .value = "HOW",
      .type = VALUE_CHOICE,

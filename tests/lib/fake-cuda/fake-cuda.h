@@ -19,7 +19,8 @@
  *                                     with "failed" the process is left in the state failed; and
  *                                     alloc, reserve, create, map, access, export, import of
  *                                     device memory;
- *                                     shareable: create, if it is for export
+ *                                     shareable: create, if it is for export;
+ *                                     blocking-event: cuEventCreate, as the GPU worker calls it
  *     fail-pid PID CALL RESULT [failed]  only for that process
  *     hang CALL                       the caller waits until the line is gone
  *     crash CALL                      the caller gets SIGSEGV

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "process.h"
 
@@ -478,7 +479,8 @@ int cuEventCreate(void **handle, unsigned flags)
     int device, result = fake_context_begin(&device);
     struct event *event;
 
-    (void)flags;
+    if (result == STASIS_CU_SUCCESS && flags & CU_EVENT_FLAG_BLOCKING_SYNC)
+        result = fake_rules_obey("blocking-event", getpid(), NULL);
     if (result == STASIS_CU_SUCCESS && !handle)
         result = STASIS_CU_ERROR_INVALID_VALUE;
     if (result != STASIS_CU_SUCCESS)
