@@ -190,7 +190,7 @@ def log_on_a_volume(case):
     before = (volume / "log").read_text() + "of another container\n"
     (volume / "log").write_text(before)
     (volume / "log").chmod(0o600)
-    case.product.refused("file-changed", "restore", "one", "--container-pid", target.pid)
+    case.product.refused("output-changed", "restore", "one", "--container-pid", target.pid)
     case.restore(target, "one", "--append-output")
     wait_until(lambda: len((volume / "log").read_text()) > len(before) + 4, "more output")
     equal((volume / "log").read_text()[:len(before)], before, "the earlier lines")
