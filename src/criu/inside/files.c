@@ -37,6 +37,7 @@
 #include "criu/inside/protection.h"
 #include "criu/inside/rights.h"
 #include "criu/inside/security-module.h"
+#include "criu/inside/terminals.h"
 
 /* Files of /proc/<pid> that CRIU gets a changed copy of. It opens them relative to that directory.
  * A longer path is a file of a process that it restores. */
@@ -164,9 +165,18 @@ EXPORTED int access(const char *path, int mode)
     return (int)syscall(SYS_faccessat, directory, path, mode);
 }
 
+EXPORTED ssize_t read(int fd, void *data, size_t size)
+{
+    ssize_t n;
+
+    return terminals_replace_read(fd, data, size, &n) ? n : syscall(SYS_read, fd, data, size);
+}
+
 EXPORTED ssize_t write(int fd, const void *data, size_t size)
 {
-    return rights_write(fd, data, size);
+    ssize_t n;
+
+    return terminals_replace_write(fd, data, size, &n) ? n : rights_write(fd, data, size);
 }
 
 EXPORTED uid_t geteuid(void)
