@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -157,22 +158,52 @@ static void take_sequences(Criu__Core *core, struct deferred_state *record)
     core->thread->rseq = NULL;
 }
 
+static bool has_thread(const Criu__ProcessEntry *process, int32_t thread)
+{
+    for (size_t i = 0; i < process->n_threads; i++) {
+        if (process->threads[i] == (uint32_t)thread)
+            return true;
+    }
+    return false;
+}
+
+/* A timer outlives the thread that it signals, and signals nobody from then on. The kernel would
+ * refuse to create it for that thread again. Returns whether a timer was changed. */
+static bool silence_orphaned_timers(const Criu__ProcessEntry *process, const Criu__Core *core)
+{
+    const Criu__TaskTimers *timers = core->task ? core->task->timers : NULL;
+    bool changed = false;
+
+    for (size_t i = 0; timers && i < timers->n_posix; i++) {
+        Criu__PosixTimer *timer = timers->posix[i];
+
+        if (timer->notification & SIGEV_THREAD_ID && !has_thread(process, timer->thread)) {
+            timer->notification = SIGEV_NONE;
+            changed = true;
+        }
+    }
+    return changed;
+}
+
 /* Returns 1 for a 32-bit program, which is left as it is. */
-static int defer_core(const struct deferral *deferral, struct deferred_state *record,
-                      struct error *error)
+static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry *process,
+                      struct deferred_state *record, struct error *error)
 {
     CLEANUP(free_ptr) char *name = text_format("core-%d.img", (int)record->thread);
     CLEANUP(image_free_core) Criu__Core *core = NULL;
     CLEANUP(free_ptr) uint8_t *data = NULL;
     int r = image_read_core(deferral->directory, (uint32_t)record->thread, &core, error);
+    bool changed;
 
     if (r < 0)
         return r;
     if (core->x86 && core->x86->registers->mode == MODE_32_BIT)
         return 1;
-    if (!core->thread || !core->thread->rseq)
+    changed = silence_orphaned_timers(process, core);
+    if (core->thread && core->thread->rseq)
+        take_sequences(core, record);
+    else if (!changed)
         return 0;
-    take_sequences(core, record);
     data = allocate(criu__core__get_packed_size(core));
     return write_back(deferral, name, MAGIC_CORE, data, criu__core__pack(core, data), error);
 }
@@ -182,7 +213,7 @@ static int defer_process(struct deferral *deferral, const Criu__ProcessEntry *pr
 {
     for (size_t i = 0; i < process->n_threads; i++) {
         struct deferred_state record = {.process = process->pid, .thread = process->threads[i]};
-        int r = defer_core(deferral, &record, error);
+        int r = defer_core(deferral, process, &record, error);
 
         if (r > 0 && deferral->strict)
             return error_set(error, "program-32-bit", 0, "Process %u runs a 32-bit program",
