@@ -4,6 +4,7 @@
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -19,7 +20,8 @@ struct diag_request {
 enum connection_end { END_MISSING, END_ORPHAN, END_IN_USE };
 
 /* Looks up one end of a connection. For an orphan, `ret_abort` is the request that aborts it. */
-static enum connection_end find_connection_end(int netlink, const struct network_endpoint *local,
+static enum connection_end find_connection_end(int netlink, unsigned interface,
+                                               const struct network_endpoint *local,
                                                const struct network_endpoint *remote,
                                                struct diag_request *ret_abort)
 {
@@ -33,6 +35,7 @@ static enum connection_end find_connection_end(int netlink, const struct network
                    .sdiag_protocol = IPPROTO_TCP,
                    .id = {.idiag_sport = htons(local->port),
                           .idiag_dport = htons(remote->port),
+                          .idiag_if = interface,
                           .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}},
     };
     struct {
@@ -65,11 +68,13 @@ static enum connection_end find_connection_end(int netlink, const struct network
 static void abort_if_orphaned(const struct saved_socket *saved)
 {
     CLEANUP(close_fd) int netlink = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+    const char *device = saved->entry->inet_socket->options->device;
+    unsigned interface = device ? if_nametoindex(device) : 0;
     struct diag_request abort_near, abort_far;
     enum connection_end near =
-        find_connection_end(netlink, &saved->local, &saved->remote, &abort_near);
+        find_connection_end(netlink, interface, &saved->local, &saved->remote, &abort_near);
     enum connection_end far =
-        find_connection_end(netlink, &saved->remote, &saved->local, &abort_far);
+        find_connection_end(netlink, interface, &saved->remote, &saved->local, &abort_far);
 
     /* An orphan at the far end alone may still have data for the restored process. */
     if (near == END_ORPHAN && far != END_IN_USE)
