@@ -18,9 +18,11 @@
 static bool is_unused_directory(int directory)
 {
     CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+    struct stat st;
 
     return name_list_read(directory, &list) == 0 && list.count == 0 &&
-           flistxattr(directory, NULL, 0) <= 0;
+           flistxattr(directory, NULL, 0) <= 0 && fstat(directory, &st) == 0 &&
+           st.st_mode == (S_IFDIR | 01777) && st.st_uid == 0 && st.st_gid == 0;
 }
 
 int shared_memory_save(int from, int snapshot, struct large_files *large, struct error *error)

@@ -150,9 +150,12 @@ static int read_special(const struct rootfs_reader *reader, struct rootfs_entry 
         return 0;
     if (!S_ISCHR(entry->mode) && !S_ISBLK(entry->mode))
         return refuse_entry(error, reader, "an unknown file type");
-    /* An overlay treats the character device 0:0 as a whiteout. */
-    if (entry->device == 0)
+    /* An overlay treats the character device 0:0 as a whiteout. Elsewhere it has no effect, and any
+     * user may create it. */
+    if (entry->device == 0 && !text_equal(reader->kind, ROOT_OF_TREE))
         return refuse_entry(error, reader, "a device without a number");
+    if (entry->device == 0 && S_ISCHR(entry->mode))
+        return 0;
     if (!reader->options->devices)
         return error_set(error, "rootfs-device", EPERM, "Can't create the device file /%s",
                          entry->path);
@@ -214,6 +217,7 @@ static int read_type(struct rootfs_reader *reader, struct rootfs_entry *entry, s
         entry->linked = find_mark(reader->entry, MARK_LINKED, text) != NULL;
         return read_contents_number(reader, entry, error);
     } else {
+        entry->linked = S_ISFIFO(entry->mode) && find_mark(reader->entry, MARK_LINKED, text);
         return read_special(reader, entry, error);
     }
     return 0;

@@ -287,12 +287,6 @@ static int add_regular_file(struct rootfs_writer *writer, int directory, const c
 
     if (fd < 0)
         return rootfs_save_error(error, fd, path);
-    if (st->stx_nlink > 1) {
-        add_mark(writer, MARK_LINKED, "");
-        r = add_file_group(writer, st, path);
-        if (r < 0)
-            return rootfs_save_error(error, r, path);
-    }
     archive_entry_set_size(writer->entry, size);
     if (writer->large && large_file_is_worthwhile(st)) {
         r = add_large_file_reference(writer, steal_fd(&fd), path, st, error);
@@ -351,7 +345,8 @@ static int begin_described_entry(struct rootfs_writer *writer, int directory, co
 int rootfs_writer_add(struct rootfs_writer *writer, int directory, const char *name,
                       const char *path, const struct statx *st, bool opaque, struct error *error)
 {
-    struct file_group *group = S_ISREG(st->stx_mode) ? rootfs_writer_group(writer, st) : NULL;
+    bool keeps_links = S_ISREG(st->stx_mode) || S_ISFIFO(st->stx_mode);
+    struct file_group *group = keeps_links ? rootfs_writer_group(writer, st) : NULL;
     int r;
 
     if (group)
@@ -359,6 +354,12 @@ int rootfs_writer_add(struct rootfs_writer *writer, int directory, const char *n
     r = begin_described_entry(writer, directory, name, path, st, error);
     if (r < 0)
         return r;
+    if (keeps_links && st->stx_nlink > 1) {
+        add_mark(writer, MARK_LINKED, "");
+        r = add_file_group(writer, st, path);
+        if (r < 0)
+            return rootfs_save_error(error, r, path);
+    }
     if (S_ISREG(st->stx_mode))
         return add_regular_file(writer, directory, name, path, st, error);
     if (S_ISLNK(st->stx_mode))
