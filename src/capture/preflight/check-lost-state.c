@@ -117,6 +117,36 @@ static void check_directory_watch(struct inspection *inspection, const struct in
                     fd);
 }
 
+/* Opens the directory once more, so that the position of the process stays as it is. */
+static bool has_more_entries(const struct inspected *inspected, const struct descriptor *descriptor)
+{
+    CLEANUP(free_ptr) char *link = text_format("fd/%d", descriptor->fd);
+    CLEANUP(close_fd)
+    int fd = openat(inspected->directory, link, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    char entries[1024];
+
+    return fd >= 0 && lseek(fd, (off_t)descriptor->position, SEEK_SET) >= 0 &&
+           syscall(SYS_getdents64, fd, entries, sizeof entries) > 0;
+}
+
+/* Positions in a directory depend on the order in which its entries were created. */
+static void check_directory_position(struct inspection *inspection,
+                                     const struct inspected *inspected,
+                                     const struct descriptor *descriptor)
+{
+    const struct mount_table *mounts = inspection_mounts(inspection, inspected);
+    const struct mount *mount = mounts ? mount_table_find(mounts, descriptor->mount) : NULL;
+    bool saved =
+        mount && (inspection->request->contained
+                      ? text_equal(mount->type, "tmpfs") || text_equal(mount->type, "overlay")
+                      : inspection->request->private_shm && text_equal(mount->point, "/dev/shm"));
+
+    if (saved && descriptor->position > 0 && has_more_entries(inspected, descriptor))
+        finding_add(inspection, "directory-position", PREFLIGHT_WARN, inspected->process, NULL,
+                    "descriptor %d is in the middle of %s, where a copy may see other entries",
+                    descriptor->fd, descriptor->target);
+}
+
 /* CRIU creates files without a name again, from their contents, mode and owner. */
 static void check_unnamed_file(struct inspection *inspection, const struct inspected *inspected,
                                const struct descriptor *descriptor)
@@ -212,6 +242,7 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
     case DESCRIPTOR_DIRECTORY:
         check_unnamed_file(inspection, inspected, descriptor);
         check_directory_watch(inspection, inspected, descriptor->fd);
+        check_directory_position(inspection, inspected, descriptor);
         break;
     case DESCRIPTOR_EVENTFD:
         check_eventfd(inspection, inspected, descriptor->fd);
@@ -221,6 +252,58 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
         break;
     default:
         break;
+    }
+}
+
+/* ---- locks that no descriptor shows ---- */
+
+static bool has_locked_descriptor(const struct inspection *inspection, uint64_t inode)
+{
+    for (size_t i = 0; i < inspection->count; i++) {
+        const struct descriptor_table *table = &inspection->processes[i].descriptors;
+
+        for (size_t j = 0; j < table->count; j++) {
+            if (table->descriptors[j].locked && table->descriptors[j].inode == inode)
+                return true;
+        }
+    }
+    return false;
+}
+
+static void check_lock_of_mapping(struct inspection *inspection, const struct inspected *inspected,
+                                  uint64_t inode)
+{
+    for (size_t i = 0; i < inspected->mappings.count; i++) {
+        const struct mapping *mapping = &inspected->mappings.mappings[i];
+
+        if (mapping->inode != inode)
+            continue;
+        if (!has_locked_descriptor(inspection, inode))
+            finding_add(inspection, "lock-lost", PREFLIGHT_WARN, inspected->process, NULL,
+                        "only a mapping keeps its lock on %s, which a copy will not have",
+                        mapping->name);
+        return;
+    }
+}
+
+/* A lock of flock(2) lasts as long as the open file, and a mapping keeps that open. A line of
+ * proc_locks(5) is "1: FLOCK  ADVISORY  WRITE PID MAJOR:MINOR:INODE 0 EOF". */
+static void check_locks_of_mappings(struct inspection *inspection)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+    char *cursor, *line;
+
+    if (file_read(AT_FDCWD, "/proc/locks", 16 << 20, &text, NULL) < 0)
+        return;
+    for (cursor = text; (line = parse_line(&cursor));) {
+        const char *kind = strstr(line, ": FLOCK "), *inode = strrchr(line, ':');
+        uint64_t pid = kind ? parse_leading_number(kind + strcspn(kind, "0123456789")) : 0;
+
+        for (size_t i = 0; pid > 0 && i < inspection->count; i++) {
+            if ((uint64_t)inspection->processes[i].process->pid == pid)
+                check_lock_of_mapping(inspection, &inspection->processes[i],
+                                      parse_leading_number(inode + 1));
+        }
     }
 }
 
@@ -252,6 +335,7 @@ void check_lost_state(struct inspection *inspection)
         for (size_t j = 0; j < inspected->descriptors.count; j++)
             check_descriptor(inspection, inspected, &inspected->descriptors.descriptors[j]);
     }
+    check_locks_of_mappings(inspection);
     check_personality(inspection);
     check_sharing(inspection, KCMP_VM, "shared-memory-space", "its whole memory");
     check_sharing(inspection, KCMP_FS, "shared-directory",
