@@ -70,20 +70,20 @@ static void remove_open(pid_t pid, const struct criu_file *files, size_t count, 
 }
 
 /*
- * Returns for each file whether it is only mapped for writing, and not open. CRIU's images don't
- * say how a file is mapped. The tree is frozen, and a Python server has a thousand mapped files, so
- * each process is read once and not for each file.
+ * Sets for each file whether it is mapped for writing, and whether it is not open besides. CRIU's
+ * images don't say how a file is mapped. The tree is frozen, and a Python server has a thousand
+ * mapped files, so each process is read once and not for each file.
  */
-static bool *find_only_mapped_for_writing(const struct process_tree *tree,
-                                          const struct criu_file *files, size_t count)
+static void find_mapped_for_writing(const struct process_tree *tree, const struct criu_file *files,
+                                    size_t count, bool *mapped, bool *only_mapped)
 {
-    bool *set = allocate((count + 1) * sizeof *set), found = false;
+    bool found = false;
 
     for (size_t i = 0; i < tree->count; i++)
-        found |= find_mapped(tree->processes[i].pid, files, count, set);
+        found |= find_mapped(tree->processes[i].pid, files, count, mapped);
+    memcpy(only_mapped, mapped, count * sizeof *mapped);
     for (size_t i = 0; found && i < tree->count; i++)
-        remove_open(tree->processes[i].pid, files, count, set);
-    return set;
+        remove_open(tree->processes[i].pid, files, count, only_mapped);
 }
 
 int capture_open_bulk(void *context, struct bulk_writer **ret_bulk, struct error *error)
@@ -115,11 +115,12 @@ static int check_container_rights(const struct capture_snapshot *snapshot,
 static void read_file_identities(struct capture *capture, int root, const struct criu_file *files,
                                  size_t count)
 {
-    CLEANUP(free_ptr)
-    bool *only_mapped = find_only_mapped_for_writing(&capture->source.tree, files, count);
+    CLEANUP(free_ptr) bool *mapped = allocate((count + 1) * sizeof *mapped);
+    CLEANUP(free_ptr) bool *only_mapped = allocate((count + 1) * sizeof *only_mapped);
     const struct file_identities_request request = {
         .files = files,
         .only_mapped = only_mapped,
+        .stays_mapped = capture->request->leave_running ? mapped : NULL,
         .on_volumes = capture->source.container != NULL,
         .count = count,
         .root = root,
@@ -127,9 +128,22 @@ static void read_file_identities(struct capture *capture, int root, const struct
         .context = capture,
     };
 
+    find_mapped_for_writing(&capture->source.tree, files, count, mapped, only_mapped);
     capture->extra_state.files = file_identities_read(&request);
     if (!capture->source.container)
         capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
+}
+
+/* CRIU opens files before it creates threads. Programs mostly have such files open only for a
+ * moment, so preflight may have missed them. */
+static int check_proc_files(const struct process_tree *tree, const struct criu_file *files,
+                            size_t count, struct error *error)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (process_tree_has_inner_file(tree, files[i].name))
+            return error_set(error, "proc-file", 0, "A process has %s open", files[i].name);
+    }
+    return 0;
 }
 
 int capture_save_files(struct capture *capture, struct error *error)
@@ -169,8 +183,9 @@ int capture_save_files(struct capture *capture, struct error *error)
     if (r != 0)
         return r;
     request.files = files;
+    r = check_proc_files(&source->tree, files, request.count, error);
     /* Files of a container are restored with it. Only those on its volumes are compared. */
-    if (source->container) {
+    if (r == 0 && source->container) {
         capture_container_find_used_mounts(source->container, files, request.count);
         r = capture_container_save(capture, files, request.count, error);
     }

@@ -12,11 +12,19 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/digest.h"
+#include "copy/hash.h"
 #include "extra/kept-files.h"
 #include "extra/remap.h"
 
-/* Bytes that are read for digests. The workload is frozen meanwhile. */
-enum { DIGEST_FILE_MAXIMUM = 4 << 20, DIGEST_TOTAL_MAXIMUM = 16 << 20 };
+enum { DIGEST_FILE_MAXIMUM = 4 << 20, PIECE = 64 << 10 };
+
+/* Bytes that may still be read for digests. The workload is frozen meanwhile. Files that stay
+ * mapped get more, because their times don't show a change. */
+struct digest_budget {
+    off_t mapped, others;
+};
+
+static const struct digest_budget full_budget = {.mapped = 256 << 20, .others = 16 << 20};
 
 static const char *const made_by_kernel[] = {"/proc/", "/sys/", "/dev/"};
 
@@ -69,34 +77,47 @@ static void add_inode(json_t *identity, int fd, const struct stat *st)
     (void)json_object_set_new(identity, "changed", describe_file_time(&st->st_ctim));
 }
 
-/* `budget`: the bytes that may still be read. */
-static void add_digest(json_t *identity, int fd, const struct stat *st, off_t *budget)
+static bool take_from_budget(struct digest_budget *budget, bool stays_mapped, off_t size)
 {
-    CLEANUP(free_ptr) char *link = text_format("/proc/self/fd/%d", fd), *data = NULL;
-    CLEANUP(close_fd) int file = -1;
+    off_t *left = stays_mapped ? &budget->mapped : &budget->others;
+
+    if (size > *left || (!stays_mapped && size > DIGEST_FILE_MAXIMUM))
+        return false;
+    *left -= size;
+    return true;
+}
+
+static void add_digest(json_t *identity, int fd, off_t size)
+{
+    CLEANUP(free_ptr) char *link = text_format("/proc/self/fd/%d", fd), *piece = allocate(PIECE);
+    /* O_NONBLOCK: another process may have a lease on the file. */
+    CLEANUP(close_fd) int file = open(link, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const struct hash_operations *hash = hash_best();
+    void *state = file < 0 ? NULL : hash->begin();
     char hex[DIGEST_HEX_LENGTH + 1];
     struct digest digest;
+    ssize_t n;
 
-    if (st->st_size > DIGEST_FILE_MAXIMUM || st->st_size > *budget)
+    if (!state)
         return;
-    *budget -= st->st_size;
-    /* O_NONBLOCK: another process may have a lease on the file. */
-    file = open(link, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    data = allocate((size_t)st->st_size + 1);
-    if (file < 0 || read(file, data, (size_t)st->st_size) != st->st_size ||
-        digest_bytes(data, (size_t)st->st_size, &digest) < 0)
-        return;
+    while (size > 0 && (n = read(file, piece, size < PIECE ? (size_t)size : PIECE)) > 0) {
+        hash->update(state, piece, (size_t)n);
+        size -= n;
+    }
+    hash->end(state, digest.bytes);
     digest_to_hex(&digest, hex);
-    (void)json_object_set_new(identity, "digest", json_string(hex));
+    if (size == 0)
+        (void)json_object_set_new(identity, "digest", json_string(hex));
 }
 
 json_t *file_identities_read(const struct file_identities_request *request)
 {
-    off_t budget = DIGEST_TOTAL_MAXIMUM;
+    struct digest_budget budget = full_budget;
     json_t *list = json_array();
 
     for (size_t i = 0; i < request->count; i++) {
         const struct criu_file *file = &request->files[i];
+        bool stays_mapped = request->stays_mapped && request->stays_mapped[i];
         struct stat st;
         CLEANUP(close_fd)
         int fd = is_compared(request, i) ? find_regular_file(request->root, file->name, &st) : -1;
@@ -109,8 +130,11 @@ json_t *file_identities_read(const struct file_identities_request *request)
         if (!request->on_volumes || !file->has_build_id)
             add_inode(identity, fd, &st);
         /* A snapshot must not tell anything about contents that its processes can't read. */
-        if ((file->read || st.st_size == 0) && !file->has_build_id)
-            add_digest(identity, fd, &st, &budget);
+        if ((file->read || st.st_size == 0) && !file->has_build_id &&
+            take_from_budget(&budget, stays_mapped, st.st_size))
+            add_digest(identity, fd, st.st_size);
+        if (stays_mapped)
+            (void)json_object_set_new(identity, "stays_mapped", json_true());
         if (file->output)
             (void)json_object_set_new(identity, "output", json_true());
         if (request->only_mapped[i])
@@ -124,7 +148,7 @@ json_t *file_identities_read(const struct file_identities_request *request)
 }
 
 /* Describes the file that has the name of `saved` now. NULL: there is none. */
-static json_t *read_current_identity(const json_t *saved, int root, off_t *budget)
+static json_t *read_current_identity(const json_t *saved, int root, struct digest_budget *budget)
 {
     CLEANUP(free_ptr) char *path = json_read_name(json_object_get(saved, "path"));
     struct stat st;
@@ -135,8 +159,9 @@ static json_t *read_current_identity(const json_t *saved, int root, off_t *budge
         return NULL;
     identity = file_identity_new(path, &st);
     add_inode(identity, fd, &st);
-    if (json_object_get(saved, "digest"))
-        add_digest(identity, fd, &st, budget);
+    if (json_object_get(saved, "digest") &&
+        take_from_budget(budget, json_is_true(json_object_get(saved, "stays_mapped")), st.st_size))
+        add_digest(identity, fd, st.st_size);
     return identity;
 }
 
@@ -161,6 +186,8 @@ static const char *find_file_change(const json_t *saved, const json_t *now, bool
     *ret_refused = false;
     if (same_system && !(has_same(saved, now, "inode") && has_same(saved, now, "changed")))
         return "was replaced or changed, although it has its former size and time";
+    if (json_is_true(json_object_get(saved, "stays_mapped")))
+        return "is too large to be compared, and the source may have written to it by a mapping";
     return NULL;
 }
 
@@ -168,7 +195,7 @@ int file_identities_check(const json_t *list, int root, bool append_output, char
                           struct error *error)
 {
     CLEANUP(free_ptr) char *note = NULL;
-    off_t budget = DIGEST_TOTAL_MAXIMUM;
+    struct digest_budget budget = full_budget;
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < json_array_size(list); i++) {

@@ -25,6 +25,8 @@
 struct file_identities_request {
     const struct criu_file *files; /* from criu_images_files() */
     const bool *only_mapped; /* for each file, whether it is mapped for writing and not open */
+    /* For each file, whether a source that continues has it mapped for writing. NULL: it ends. */
+    const bool *stays_mapped;
     size_t count;
     /* Files that the processes only read may differ: each pod has its own secrets, and each node
      * its own copy of a model. */

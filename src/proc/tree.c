@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
@@ -228,4 +229,22 @@ void process_tree_continue(pid_t root, pid_t except)
         if (process->state == 'T' && (except == 0 || !has_ancestor(&tree, process, except)))
             (void)kill(process->pid, SIGCONT);
     }
+}
+
+bool process_tree_has_inner_file(const struct process_tree *tree, const char *path)
+{
+    const struct process *root = &tree->processes[0];
+    long pid, thread;
+    char *rest;
+
+    if (!text_starts_with(path, "/proc/"))
+        return false;
+    pid = thread = strtol(path + strlen("/proc/"), &rest, 10);
+    if (text_starts_with(rest, "/task/"))
+        thread = strtol(rest + strlen("/task/"), &rest, 10);
+    if (pid <= 0 || (thread == pid && !text_starts_with(rest, "/fdinfo/")))
+        return false;
+    /* Only a tree in this pid namespace can name a process outside of it. */
+    return root->inner_pid != root->pid || process_tree_find(tree, (pid_t)pid) ||
+           faccessat(AT_FDCWD, path, F_OK, 0) < 0;
 }

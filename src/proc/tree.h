@@ -26,5 +26,9 @@ void process_tree_done(struct process_tree *tree);
  * of the process `except`; 0: no exception. */
 void process_tree_continue(pid_t root, pid_t except);
 
+/* Whether a path in /proc belongs to a descriptor, or to a thread other than the first, of a
+ * process that is or may have been in the tree. */
+bool process_tree_has_inner_file(const struct process_tree *tree, const char *path);
+
 /* Returns the process with this pid, or NULL. */
 const struct process *process_tree_find(const struct process_tree *tree, pid_t pid);

@@ -7,9 +7,11 @@ Each sets something up, prints "ready", and on SIGUSR1 checks it and prints "ok 
 import fcntl
 import mmap
 import os
+import shutil
 import signal
 import socket
 import struct
+import subprocess
 import sys
 import tempfile
 import threading
@@ -165,6 +167,30 @@ def file_sizes(directory):
     for name, size in (("small", 4096), ("large", 5 << 20), (os.fsdecode(b"caf\xe9"), 4096)):
         HELD.append(os.open(f"{directory}/{name}", os.O_RDWR | os.O_CREAT))
         os.ftruncate(HELD[-1], size)
+
+
+def file_mapped(directory):
+    """Its page stays dirty, so the writes of the checks don't change the time of the file."""
+    for name, size in (("counter", 5 << 20), ("huge", 300 << 20)):
+        with open(f"{directory}/{name}", "w+b") as file:
+            file.truncate(size)
+            HELD.append(mmap.mmap(file.fileno(), 0))
+    HELD[0][0] = 1
+
+
+def check_file_mapped(_):
+    HELD[0][0] += 1
+
+
+def file_updated_log(directory):
+    """The name is that of a log, but it is also written in place."""
+    HELD.append(os.open(directory + "/data.txt", os.O_WRONLY | os.O_CREAT | os.O_APPEND))
+    HELD.append(os.open(directory + "/data.txt", os.O_RDWR))
+    os.write(HELD[0], bytes(4096))
+
+
+def file_program(directory):
+    HELD.append(subprocess.Popen([shutil.copy("/bin/sleep", directory + "/program"), "9999"]))
 
 
 def file_journal(directory):
@@ -334,7 +360,8 @@ def check_terminal_closed(_):
 
 
 CHECKS = {"file_session": check_session, "file_renamed_link": check_renamed_link,
-          "terminal_closed": check_terminal_closed, "file_output": check_file_output}
+          "terminal_closed": check_terminal_closed, "file_output": check_file_output,
+          "file_mapped": check_file_mapped}
 
 
 def main():

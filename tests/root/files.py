@@ -154,6 +154,27 @@ def same_size_and_time(case, name, replaced, code):
     equal(code in done.stderr if code else "note:" not in done.stderr, True, done.stderr)
 
 
+def written_by_mapping(case):
+    source = case.start()
+    snapshot = case.product.checkpoint("w", "--leave-running")
+    source.expect(1)
+    case.product.stop(source)
+    done = case.product.start("restore", snapshot["id"], "--detach")
+    equal(done.returncode == 3 and "counter was written to" in done.stderr, True, done.stderr)
+    with open(case.files + "/counter", "r+b") as file:
+        file.write(b"\1")
+    done = case.product.start("restore", snapshot["id"], "--detach")
+    equal(done.returncode == 0 and "huge is too large" in done.stderr, True, done.stderr)
+
+
+def program_not_executable(case):
+    case.start()
+    snapshot = case.product.checkpoint("w")
+    os.chmod(case.files + "/program", 0o644)
+    done = case.product.start("restore", snapshot["id"], "--detach")
+    equal("code: program-unusable" in done.stderr, True, done.stderr)
+
+
 def fifo_instead(case):
     case.start()
     snapshot = case.product.checkpoint("w")
@@ -407,6 +428,9 @@ ROWS = [
     ("file_kinds", written, "log", False),
     ("file_kinds", written, "state", False),
     ("file_kinds", written_twice, "data"),
+    ("file_updated_log", written, "data.txt", True),
+    ("file_mapped", written_by_mapping),
+    ("file_program", program_not_executable),
     ("file_sizes", same_size_and_time, "small", False, "file-changed"),
     ("file_sizes", same_size_and_time, "small", True, "file-changed"),
     ("file_sizes", same_size_and_time, "small", True, None),

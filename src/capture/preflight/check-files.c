@@ -258,6 +258,9 @@ static void check_used_file(struct inspection *inspection, const struct inspecte
         check_mount(inspection, inspected, file);
         return;
     }
+    if (process_tree_has_inner_file(&inspection->tree, file->path))
+        finding_add(inspection, "proc-file", PREFLIGHT_REFUSE, inspected->process, NULL, "%s is %s",
+                    file->where, file->path);
     check_hidden(inspection, inspected, file);
     check_temporary(inspection, inspected, file);
     if (file->deleted && !file->directory)

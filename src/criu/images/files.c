@@ -52,15 +52,16 @@ static bool file_describe(const Criu__FileEntry *entry, struct criu_file *ret)
     const Criu__UnixSocket *socket = entry->unix_socket;
 
     if (entry->regular) {
-        *ret = (struct criu_file){.name = text_copy(entry->regular->name),
-                                  .written = (entry->regular->flags & O_ACCMODE) != O_RDONLY,
-                                  .opened = !(entry->regular->flags & O_PATH),
-                                  .read = !(entry->regular->flags & (O_PATH | O_WRONLY)),
-                                  .has_build_id = entry->regular->n_build_id > 0,
-                                  .appended = (entry->regular->flags & O_ACCMODE) == O_WRONLY &&
-                                              entry->regular->flags & O_APPEND &&
-                                              has_log_name(entry->regular->name),
-                                  .output = image_file_is_output(entry->regular)};
+        *ret = (struct criu_file){
+            .name = text_copy(entry->regular->name),
+            .written = (entry->regular->flags & O_ACCMODE) != O_RDONLY,
+            .opened = !(entry->regular->flags & O_PATH),
+            .read = !(entry->regular->flags & (O_PATH | O_WRONLY)),
+            .has_build_id = entry->regular->n_build_id > 0,
+            .appended = (entry->regular->flags & O_ACCMODE) == O_WRONLY &&
+                        entry->regular->flags & O_APPEND && has_log_name(entry->regular->name),
+            .updated = (entry->regular->flags & (O_ACCMODE | O_APPEND)) == O_RDWR,
+            .output = image_file_is_output(entry->regular)};
     } else if (socket && socket->name.len > 0 && socket->name.data[0] != 0) {
         CLEANUP(free_ptr) char *name = strndup((const char *)socket->name.data, socket->name.len);
 
@@ -106,6 +107,8 @@ static size_t merge_equal_names(struct criu_file *files, size_t count)
             files[kept - 1].has_build_id |= files[i].has_build_id;
             files[kept - 1].socket &= files[i].socket;
             files[kept - 1].appended |= files[i].appended;
+            files[kept - 1].updated |= files[i].updated;
+            files[kept - 1].appended &= !files[kept - 1].updated;
             files[kept - 1].output &= files[i].output;
             free(files[i].name);
         } else {
