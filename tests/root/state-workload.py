@@ -18,6 +18,7 @@ import threading
 import time
 
 sys.dont_write_bytecode = True
+import state_files  # noqa: E402
 import state_sockets  # noqa: E402
 from state_calls import KEPT, Unavailable, call, libc, works  # noqa: E402
 
@@ -607,7 +608,7 @@ check_limit_memory = check_limit_memory_not_children = check_limit_processor = c
 
 def main():
     kind, directory = sys.argv[1:]
-    functions, answers = {**globals(), **vars(state_sockets)}, 0
+    functions, answers = {**globals(), **vars(state_sockets), **vars(state_files)}, 0
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGTERM])
     try:
         observe = functions[kind](directory) or (lambda: None)

@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import subprocess
+from unittest import mock
 
 import pytest
 from scripts import Case, table
@@ -55,6 +56,14 @@ def kept(case):
         copy.expect(number)
         snapshot = case.product.checkpoint("w")
         expect_gone(copy)
+
+
+def kept_after_failure(case):
+    """By a source that was to end."""
+    source = case.start()
+    with mock.patch.dict(os.environ, STASIS_FAULT="capture-publish"):
+        equal(case.product.start("checkpoint", "w").returncode, 1, "status")
+    source.expect(1)
 
 
 def restored_again(case):
@@ -233,6 +242,21 @@ ROWS = [
     ("semaphore_undo", lost),
     ("unnamed_file", lost),
     ("peer_user", lost),
+    ("terminal_data", kept),
+    ("terminal_data", kept_after_failure),
+    ("proc_file_of_thread", refused, "proc-file"),
+    ("proc_file_of_descriptor", refused, "proc-file"),
+    ("file_of_first_thread", kept),
+    ("timer_of_ended_thread", kept),
+    ("lock_of_mapping", reported, "lock-lost"),
+    ("directory_position", reported, "directory-position"),
+    ("watch_of_deleted_file", refused, "watch-unnamed"),
+    ("special_shared_files", kept),
+    ("mode_of_empty_shm", kept),
+    ("reserved_blocks", lost),
+    ("flags_of_shared_file", lost),
+    ("taken_edge", lost),
+    ("taken_stop", lost),
 ]
 
 

@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The workloads of state.py with terminals, files of /proc, and files in /dev/shm."""
+import ctypes
+import fcntl
+import mmap
+import os
+import select
+import signal
+import stat
+import struct
+import termios
+import threading
+import time
+
+from state_calls import KEPT, call, libc
+
+
+def read_exactly(fd, count):
+    data = b""
+    while len(data) < count and select.select([fd], [], [], 5)[0]:
+        data += os.read(fd, 65536)
+    return data
+
+
+def terminal_data(_):
+    """Both directions have unread data. The input has a line, one ended by EOF, and a part of one."""
+    master, slave = os.openpty()
+
+    def fill():
+        os.write(slave, b"out\n" * 1000)
+        os.write(master, b"line\nended\x04\x16\x7fpart")
+        assert select.select([slave], [], [], 5)[0]
+
+    def empty_and_fill():
+        os.write(master, b"\n")
+        lines = [read_exactly(slave, 1) for _ in range(3)]
+        output = read_exactly(master, 5000)
+        while not output.endswith(b"part\r\n") and (more := read_exactly(master, 1)):
+            output += more
+        fill()
+        return lines, output, termios.tcgetattr(slave)
+    fill()
+    return empty_and_fill
+
+
+def in_thread(function, stays):
+    done = threading.Event()
+
+    def work():
+        function()
+        done.set()
+        time.sleep(9999 if stays else 0)
+    thread = threading.Thread(target=work, daemon=True)
+    thread.start()
+    done.wait()
+    while not stays and os.path.exists(f"/proc/self/task/{thread.native_id}"):
+        time.sleep(0.01)
+
+
+def proc_file_of_thread(_):
+    in_thread(lambda: os.open("/proc/thread-self/stat", os.O_RDONLY), stays=True)
+
+
+def proc_file_of_descriptor(_):
+    os.dup2(0, 50)
+    os.open("/proc/self/fdinfo/50", os.O_RDONLY)
+    os.close(50)
+
+
+def file_of_first_thread(_):
+    fd = os.open("/proc/thread-self/comm", os.O_RDONLY)
+    return lambda: os.pread(fd, 100, 0)
+
+
+def timer_of_ended_thread(_):
+    timer, thread_id = ctypes.c_void_p(), 4
+
+    def create():
+        event = struct.pack("qiii44x", 0, signal.SIGUSR2, thread_id, threading.get_native_id())
+        call(libc.timer_create, time.CLOCK_MONOTONIC, event, ctypes.byref(timer))
+    in_thread(create, stays=False)
+    return lambda: libc.timer_getoverrun(timer)
+
+
+def lock_of_mapping(directory):
+    with open(f"{directory}/locked", "w+b") as file:
+        file.truncate(mmap.PAGESIZE)
+        fcntl.flock(file, fcntl.LOCK_EX)
+        call(libc.syscall, 9, 0, mmap.PAGESIZE, mmap.PROT_READ, mmap.MAP_SHARED, file.fileno(), 0)
+
+
+def directory_position(_):
+    for number in range(3000):
+        os.mknod(f"/dev/shm/{number}")
+    KEPT.append(os.scandir("/dev/shm"))
+    next(KEPT[-1])
+
+
+def watch_of_deleted_file(_):
+    os.open("/dev/shm/watched", os.O_CREAT)
+    call(libc.inotify_add_watch, call(libc.inotify_init), b"/dev/shm/watched", 2)
+    os.unlink("/dev/shm/watched")
+
+
+def special_shared_files(_):
+    os.mknod("/dev/shm/whiteout", stat.S_IFCHR, 0)
+    os.mkfifo("/dev/shm/fifo")
+    os.link("/dev/shm/fifo", "/dev/shm/link")
+    return lambda: (os.stat("/dev/shm/whiteout").st_mode,
+                    os.path.samefile("/dev/shm/fifo", "/dev/shm/link"))
+
+
+def mode_of_empty_shm(_):
+    os.chmod("/dev/shm", 0o700)
+    return lambda: os.stat("/dev/shm").st_mode
+
+
+def reserved_blocks(_):
+    fd = os.open("/dev/shm/reserved", os.O_CREAT | os.O_RDWR)
+    os.ftruncate(fd, 64 << 20)
+    os.posix_fallocate(fd, 0, 8 << 20)
+    return lambda: os.fstat(fd).st_blocks
+
+
+def flags_of_shared_file(_):
+    get_flags, set_flags, no_dump = 0x80086601, 0x40086602, 0x40
+    fd = os.open("/dev/shm/flagged", os.O_CREAT)
+    call(libc.ioctl, fd, set_flags, ctypes.byref(ctypes.c_int(no_dump)))
+    return lambda: fcntl.ioctl(fd, get_flags, bytes(4))
+
+
+def taken_edge(_):
+    epoll, (reader, writer) = select.epoll(), os.pipe()
+    os.write(writer, b"x")
+    epoll.register(reader, select.EPOLLIN | select.EPOLLET)
+    epoll.poll(0)
+    return lambda: epoll.poll(0)
+
+
+def taken_stop(_):
+    child = os.fork() or signal.pause()
+    os.kill(child, signal.SIGSTOP)
+    os.waitpid(child, os.WUNTRACED)
+    return lambda: os.waitpid(child, os.WUNTRACED | os.WNOHANG)
