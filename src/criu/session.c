@@ -187,23 +187,35 @@ static void session_look_after(struct criu_session *session)
     process_done(&process);
 }
 
+static void forbid_file_growth(pid_t pid)
+{
+    struct rlimit limit;
+
+    if (prlimit(pid, RLIMIT_FSIZE, NULL, &limit) < 0)
+        return;
+    limit.rlim_cur = 0;
+    (void)prlimit(pid, RLIMIT_FSIZE, &limit, NULL);
+}
+
 /* Cancels a capture while CRIU works. */
 static void session_revoke(struct criu_session *session, int result, struct error *reason)
 {
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     pid_t pid = session_pid(session);
-    struct rlimit limit;
 
     session->result = result;
     error_move(&session->reason, reason);
     session->revoked = clock_now_usec();
-    if (pid <= 0 || prlimit(pid, RLIMIT_FSIZE, NULL, &limit) < 0)
+    if (pid <= 0)
         return;
     /* CRIU has no request for that, and must not be killed: the thread that it is working in would
      * be lost. But when CRIU can't write its images, it undoes everything and lets the processes
      * continue. So from here on no file of CRIU may grow. Its writes then fail, because it was
-     * started with SIGXFSZ ignored (criu/launch.c). */
-    limit.rlim_cur = 0;
-    (void)prlimit(pid, RLIMIT_FSIZE, &limit, NULL);
+     * started with SIGXFSZ ignored (criu/launch.c). A child of CRIU saves System V memory. */
+    forbid_file_growth(pid);
+    (void)process_tree_read(pid, &tree, NULL);
+    for (size_t i = 1; i < tree.count; i++)
+        forbid_file_growth(tree.processes[i].pid);
     session_look_after(session);
 }
 
