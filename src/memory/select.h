@@ -51,7 +51,8 @@ struct memory_selection {
 
 /* Selects memory of `count` stopped processes, parents before their children. The selection is
  * empty when saving it would gain less than starting the helper process costs. The caller frees it
- * with memory_selection_done(). Errors: "process-unreadable", "process-gone", "out-of-memory". */
+ * with memory_selection_done(). Errors: "process-unreadable", "process-gone", "out-of-memory", and
+ * those of interrupt_check(). */
 int memory_select(const struct memory_process *processes, size_t count,
                   struct memory_selection *ret_selection, struct error *error);
 

@@ -10,10 +10,11 @@
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
+#include "basic/interrupt.h"
 #include "proc/pagemap-scan.h"
 #include "proc/process.h"
 
-enum { PAGE = 4096, REGIONS = 256, ENTRIES = 8192 };
+enum { PAGE = 4096, REGIONS = 256, ENTRIES = 8192, SCAN_PAGES = 1 << 18 };
 
 static int runs_add(struct page_runs *runs, uint64_t start, uint64_t end)
 {
@@ -27,6 +28,19 @@ static int runs_add(struct page_runs *runs, uint64_t start, uint64_t end)
         return -ENOMEM;
     runs->runs[runs->count++] = (struct page_run){start, end};
     return 0;
+}
+
+/* The page maps of many large processes take seconds to read. */
+static int check_pagemap_interrupt(void)
+{
+    return interrupt_check(NULL) < 0 ? -ECANCELED : 0;
+}
+
+static int report_pagemap_error(int result, struct error *error)
+{
+    int r = result == -ECANCELED ? interrupt_check(error) : 0;
+
+    return r < 0 ? r : process_error(error, result, 0, "the page map");
 }
 
 static int scan_once(int pagemap, struct pagemap_scan *scan)
@@ -52,6 +66,7 @@ static int scan_runs(int pagemap, uint64_t start, uint64_t end, struct page_runs
         .end = end,
         .regions = (uint64_t)(uintptr_t)regions,
         .region_count = REGIONS,
+        .page_maximum = SCAN_PAGES,
         .inverted = PAGEMAP_FILE | PAGEMAP_ZERO,
         .all_of = PAGEMAP_FILE | PAGEMAP_ZERO,
         .any_of = PAGEMAP_PRESENT | PAGEMAP_SWAPPED,
@@ -59,7 +74,7 @@ static int scan_runs(int pagemap, uint64_t start, uint64_t end, struct page_runs
     };
 
     while (scan.start < end) {
-        int n = scan_once(pagemap, &scan), r = 0;
+        int n = scan_once(pagemap, &scan), r = check_pagemap_interrupt();
 
         if (n < 0)
             return n;
@@ -97,6 +112,8 @@ static int read_runs(int pagemap, uint64_t start, uint64_t end, bool exclusive,
 
         if (n < 0 && errno == EINTR)
             continue;
+        if (check_pagemap_interrupt() < 0)
+            return -ECANCELED;
         /* Once the process has ended, its file is empty. */
         if (n < (ssize_t)sizeof entries[0])
             return n < 0 ? -errno : -ESRCH;
@@ -131,7 +148,7 @@ int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, bool exclusive,
 
     if (r == -ENOTTY) /* Linux before 6.7 */
         r = read_runs(pagemap, start, end, exclusive, runs);
-    return r < 0 ? process_error(error, r, 0, "the page map") : 0;
+    return r < 0 ? report_pagemap_error(r, error) : 0;
 }
 
 /*
@@ -177,6 +194,8 @@ static int add_common_pages(const int pagemaps[2], const struct page_run *run, u
 
         if (r == 0)
             r = read_page_entries(pagemaps[1], at, entries[1], count);
+        if (r == 0)
+            r = check_pagemap_interrupt();
         for (size_t i = 0; r == 0 && i < count; i++, at += PAGE) {
             uint64_t frame = entries[0][i] & PAGEMAP_ENTRY_FRAME;
 
@@ -202,7 +221,7 @@ int pagemap_read_common(int pagemap, int other, uint64_t start, uint64_t end,
         return r;
     for (size_t i = 0; r == 0 && i < contents.count; i++)
         r = add_common_pages(pagemaps, &contents.runs[i], zero, runs);
-    return r < 0 ? process_error(error, r, 0, "the page map") : 0;
+    return r < 0 ? report_pagemap_error(r, error) : 0;
 }
 
 bool pagemap_has_guards(pid_t pid, uint64_t start, uint64_t end)
