@@ -69,7 +69,8 @@ static char *describe_request(const struct copy_channel *channel,
 static void report_request_error(struct pipeline *pipeline, const struct copy_channel *channel,
                                  struct copy_request *request, int result)
 {
-    CLEANUP(free_ptr) char *location = describe_request(channel, request);
+    CLEANUP(free_ptr)
+    char *location = describe_request(channel->ops->name ? channel : &pipeline->source, request);
     bool reading = channel == &pipeline->source;
     const char *verb = reading ? "read" : "write";
 
