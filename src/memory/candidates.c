@@ -34,7 +34,7 @@ static bool has_shadow_stack(int directory)
 static bool is_bulk(const struct mapping *mapping)
 {
     return (mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP) &&
-           !mapping->shared && mapping->readable && mapping->writable && !mapping->executable &&
+           !mapping->shared && mapping->readable && !mapping->executable &&
            mapping->end - mapping->start >= CANDIDATE_MINIMUM;
 }
 
@@ -71,8 +71,10 @@ static int find_process_candidates(const struct memory_process *processes, size_
             continue;
         if (ARRAY_GROW(candidates->list, candidates->count) < 0)
             return error_set(error, "out-of-memory", ENOMEM, "Too many mappings");
-        candidates->list[candidates->count++] =
-            (struct candidate){.process = index, .start = mapping->start, .end = mapping->end};
+        candidates->list[candidates->count++] = (struct candidate){.process = index,
+                                                                   .start = mapping->start,
+                                                                   .end = mapping->end,
+                                                                   .writable = mapping->writable};
     }
     return 0;
 }
@@ -112,13 +114,14 @@ static void mark_shared(struct candidates *candidates)
 
     if (candidates->count == 0)
         return;
-    /* CRIU restores pages as shared only between mappings that begin and end at the same addresses.
-     * Sorting by range brings such mappings together; afterwards the list gets its documented order
-     * back. */
+    /* After a fork, processes grow, split and merge their mappings, but pages keep their addresses.
+     * Afterwards the list gets its documented order back. */
     qsort(list, candidates->count, sizeof *list, compare_ranges);
-    for (size_t i = 1; i < candidates->count; i++) {
-        if (compare_ranges(&list[i - 1], &list[i]) == 0)
-            list[i - 1].shared = list[i].shared = true;
+    for (size_t i = 1, highest = 0; i < candidates->count; i++) {
+        if (list[i].start < list[highest].end)
+            list[highest].shared = list[i].shared = true;
+        if (list[i].end > list[highest].end)
+            highest = i;
     }
     qsort(list, candidates->count, sizeof *list, compare_processes);
 }
@@ -143,13 +146,25 @@ int candidates_find(const struct memory_process *processes, size_t count,
     return 0;
 }
 
-bool candidates_have(const struct candidates *candidates, size_t process, uint64_t start,
-                     uint64_t end)
+const struct candidate *candidates_find_overlap(const struct candidates *candidates, size_t process,
+                                                uint64_t start, uint64_t end)
 {
-    const struct candidate key = {.process = process, .start = start, .end = end};
+    const struct candidate *list = candidates->list;
+    size_t low = 0, high = candidates->count;
 
-    return candidates->count > 0 && bsearch(&key, candidates->list, candidates->count,
-                                            sizeof *candidates->list, compare_processes);
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (list[middle].process < process ||
+            (list[middle].process == process && list[middle].end <= start))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return start < end && low < candidates->count && list[low].process == process &&
+                   list[low].start < end
+               ? &list[low]
+               : NULL;
 }
 
 void candidates_done(struct candidates *candidates)

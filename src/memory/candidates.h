@@ -16,8 +16,9 @@ struct memory_process;
 struct candidate {
     size_t process; /* index into the array of processes */
     uint64_t start, end;
-    bool shared; /* another process has a mapping of the same range: since a fork(2) they may share
-                    pages */
+    bool writable;
+    bool
+        shared; /* it overlaps a mapping of another process: they may share pages since a fork(2) */
 };
 
 /* Any mapping of shared anonymous memory, of a memfd or of a segment of System V. */
@@ -38,8 +39,8 @@ struct candidates {
 int candidates_find(const struct memory_process *processes, size_t count,
                     struct candidates *ret_candidates, struct error *error);
 
-/* Returns whether the process with this index has a candidate of exactly this range. */
-bool candidates_have(const struct candidates *candidates, size_t process, uint64_t start,
-                     uint64_t end);
+/* Returns the first candidate of the process with this index that overlaps the range, or NULL. */
+const struct candidate *candidates_find_overlap(const struct candidates *candidates, size_t process,
+                                                uint64_t start, uint64_t end);
 
 void candidates_done(struct candidates *candidates);

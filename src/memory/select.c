@@ -82,6 +82,8 @@ static int select_exclusive(const struct memory_process *processes,
         const struct candidate *candidate = &candidates->list[i];
         const struct memory_process *process = &processes[candidate->process];
 
+        if (!candidate->writable) /* a restore could not fill it from outside */
+            continue;
         if (opened != candidate->process) {
             close_fd(&pagemap);
             r = pagemap_open(process->pid, &pagemap, error);

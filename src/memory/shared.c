@@ -90,6 +90,25 @@ static int add_runs(const struct sharing *sharing, size_t process, size_t owner,
     return r;
 }
 
+/* Finds the pages of a candidate that are also in candidates of the owner. */
+static int find_common_pages(const struct sharing *sharing, const struct candidate *candidate,
+                             size_t owner, const int pagemaps[2], struct page_runs *runs,
+                             struct error *error)
+{
+    const struct candidate *other;
+    uint64_t start = candidate->start;
+    int r = 0;
+
+    while (r == 0 &&
+           (other = candidates_find_overlap(sharing->candidates, owner, start, candidate->end))) {
+        r = pagemap_read_common(
+            pagemaps[0], pagemaps[1], other->start > start ? other->start : start,
+            other->end < candidate->end ? other->end : candidate->end, runs, error);
+        start = other->end;
+    }
+    return r;
+}
+
 /* Handles the candidates of one process, which begin at index `first`. Sets `ret_next` to the first
  * candidate of the next process. */
 static int share_process(const struct sharing *sharing, size_t first, size_t owner,
@@ -104,15 +123,15 @@ static int share_process(const struct sharing *sharing, size_t first, size_t own
         const struct candidate *candidate = &candidates->list[i];
         CLEANUP(page_runs_done) struct page_runs runs = PAGE_RUNS_INIT;
 
-        if (owner == process || !candidate->shared ||
-            !candidates_have(candidates, owner, candidate->start, candidate->end))
+        if (owner == process || !candidate->shared)
             continue;
         if (pagemap < 0)
             r = pagemap_open(sharing->processes[process].pid, &pagemap, error);
         if (r == 0 && other < 0)
             r = pagemap_open(sharing->processes[owner].pid, &other, error);
         if (r == 0)
-            r = pagemap_read_common(pagemap, other, candidate->start, candidate->end, &runs, error);
+            r = find_common_pages(sharing, candidate, owner, (const int[]){pagemap, other}, &runs,
+                                  error);
         if (r == 0)
             r = add_runs(sharing, process, owner, &runs, error);
     }

@@ -72,6 +72,16 @@ def forked_read_only():
     fork()
 
 
+def forked_and_split():
+    """The mappings of the children have other ranges than that of the parent."""
+    def split():
+        middle = ctypes.addressof(ctypes.c_char.from_buffer(HELD[0], SIZE // 2))
+        assert libc.mprotect(ctypes.c_void_p(middle), ctypes.c_size_t(mmap.PAGESIZE), 0) == 0
+
+    HELD.append(private())
+    fork(split)
+
+
 def forked_in_pieces():
     """The children have changed every other page."""
     def change():

@@ -14,7 +14,7 @@ from harness.plugin import needs_root
 WORKLOAD = pathlib.Path(__file__).resolve().parent / "space-workload.py"
 ROOM = 1 << 30
 KINDS = ["alone", "zeros", "forked", "forked_and_freed", "forked_and_rewritten", "forked_read_only",
-         "forked_in_pieces", "shared", "memfd", "shared_file", "system_v"]
+         "forked_and_split", "forked_in_pieces", "shared", "memfd", "shared_file", "system_v"]
 
 
 class Disk:
@@ -55,6 +55,18 @@ def test_space(kind):
         disk.resize(disk.used() + written * 5 // 4)
         equal(case.findings().get("store-space"), None, "a warning with room for 125 %")
         case.product.checkpoint("w", "--leave-running")
+
+
+@needs_root
+def test_pages_shared_since_a_fork_are_stored_once():
+    sizes = {}
+    for kind in ("forked", "forked_read_only", "forked_and_split"):
+        with Case(WORKLOAD, kind) as case:
+            case.start()
+            snapshot = case.product.checkpoint("w")
+            case.product.restore(snapshot["id"])
+            sizes[kind] = snapshot["bytes"]
+    equal(max(sizes.values()) < min(sizes.values()) * 5 // 4, True, str(sizes))
 
 
 @needs_root
