@@ -253,7 +253,9 @@ static int save_tree(struct capture *capture, struct criu_session *session, stru
     r = capture_group_barrier(capture, error);
     if (r < 0)
         return r;
+    criu_session_on_wait(session, capture_memory_report_criu, capture);
     r = criu_session_reach(session, CRIU_STOP_POST_DUMP, NULL, error);
+    criu_session_on_wait(session, NULL, NULL);
     if (r < 0)
         return r;
     /* CRIU has read how long timers have left. With an earlier date, copies would expire early. */

@@ -9,21 +9,40 @@
 #include "basic/fault.h"
 #include "basic/text.h"
 #include "capture/steps.h"
+#include "image/tree.h"
 #include "protocol/bulk-memory.h"
 
 /* Estimates the amount of memory from what was known before the tree was frozen. */
-static bool is_worthwhile(const struct capture *capture)
+static uint64_t estimate_memory(const struct process_tree *tree)
 {
-    const struct process_tree *tree = &capture->source.tree;
     uint64_t bytes = 0;
 
-    /* The memory of a process with CUDA state has grown since by the contents of its GPUs. */
-    if (capture->gpus.group.count > 0)
-        return true;
     for (size_t i = 0; i < tree->count; i++)
         bytes += tree->processes[i].rss_anonymous_bytes + tree->processes[i].rss_shared_bytes +
                  tree->processes[i].swap_bytes;
-    return bytes >= MEMORY_SELECTION_MINIMUM;
+    return bytes;
+}
+
+static bool is_worthwhile(const struct capture *capture)
+{
+    /* The memory of a process with CUDA state has grown since by the contents of its GPUs. */
+    return capture->gpus.group.count > 0 ||
+           estimate_memory(&capture->source.tree) >= MEMORY_SELECTION_MINIMUM;
+}
+
+void capture_memory_report_criu(void *context)
+{
+    const struct capture *capture = context;
+    const struct memory_selection *selection = &capture->memory.selection;
+    const struct progress progress = phases_progress(capture->request->reporter);
+    uint64_t all = estimate_memory(&capture->source.tree);
+    uint64_t omitted = selection->bytes + selection->shared_bytes, done;
+    CLEANUP(tree_done) struct tree images = TREE_INIT;
+
+    if (tree_read(capture->snapshot.stored, &images, NULL) < 0)
+        return;
+    done = tree_allocated(&images);
+    progress_update(&progress, done, all > omitted + done ? all - omitted : done);
 }
 
 static int select_memory(struct capture *capture, struct error *error)

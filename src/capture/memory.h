@@ -14,6 +14,9 @@ struct capture_memory {
 /* Starts the copy. The tree must be frozen, and CRIU must not have read its memory yet. */
 int capture_memory_start(struct capture *capture, struct error *error);
 
+/* Reports how much of the remaining memory CRIU has written. `context` is the capture. */
+void capture_memory_report_criu(void *context);
+
 /* Waits for the end of the copy, after CRIU has written its images. */
 int capture_memory_finish(struct capture *capture, struct error *error);
 

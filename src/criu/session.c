@@ -28,6 +28,7 @@ enum {
     MESSAGE_MAXIMUM = 1 << 20,
     START_TIMEOUT_MSEC = 30000,
     VERSION_TIMEOUT_SECONDS = 30,
+    TICK_MSEC = 200,
     SILENCE_MSEC = 1000, /* without a message from CRIU, before its state is checked */
     UNDO_SECONDS = 10,
 };
@@ -40,6 +41,8 @@ enum session_state {
 };
 
 struct criu_session {
+    void (*on_wait)(void *context); /* NULL: none */
+    void *on_wait_context;
     struct criu_session_options options;
     int socket;
     int process; /* pidfd of CRIU itself: its socket may stay open in a child that outlives it */
@@ -243,6 +246,13 @@ static int session_check_interrupt(struct criu_session *session, struct error *e
     return r;
 }
 
+void criu_session_on_wait(struct criu_session *session, void (*function)(void *context),
+                          void *context)
+{
+    session->on_wait = function;
+    session->on_wait_context = context;
+}
+
 /* Waits until CRIU has sent a message or ended, or its supervising process has ended. */
 static int session_wait_readable(struct criu_session *session, struct error *error)
 {
@@ -252,6 +262,7 @@ static int session_wait_readable(struct criu_session *session, struct error *err
                              {.fd = options->watch},
                              {.events = POLLIN}};
     uint64_t begun = clock_now_usec();
+    unsigned silent_msec = 0;
 
     for (;;) {
         int n, r = session_check_interrupt(session, error);
@@ -264,13 +275,18 @@ static int session_wait_readable(struct criu_session *session, struct error *err
                               (session->revocable || options->timeout_seconds)
                           ? interrupt_fd()
                           : -1;
-        n = poll(waits, 4, SILENCE_MSEC);
+        n = poll(waits, 4, TICK_MSEC);
         if (n > 0 && !(n == 1 && waits[3].revents))
             break;
         if (options->timeout_seconds && clock_seconds_since(begun) >= options->timeout_seconds)
             return error_set(error, "criu-timeout", ETIMEDOUT, "CRIU did not answer within %u s",
                              options->timeout_seconds);
-        if (n == 0)
+        if (n != 0)
+            continue;
+        if (session->on_wait)
+            session->on_wait(session->on_wait_context);
+        silent_msec += TICK_MSEC;
+        if (silent_msec % SILENCE_MSEC == 0)
             session_look_after(session);
     }
     /* CRIU may have sent its answer and ended between the checks of the two descriptors. */

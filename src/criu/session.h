@@ -83,6 +83,10 @@ struct criu_session;
 int criu_session_open(int receiver, const struct criu_session_options *options,
                       struct criu_session **ret_session, struct error *error);
 
+/* Has a function called five times a second while the session waits for CRIU. NULL removes it. */
+void criu_session_on_wait(struct criu_session *session, void (*function)(void *context),
+                          void *context);
+
 struct criu_launch;
 struct criu_location;
 
