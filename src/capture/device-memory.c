@@ -41,18 +41,25 @@ static int check_stored(const struct cuda_group *group, struct error *error)
                            "%zu processes have device memory, which is too many", count);
 }
 
-/* A buffer larger than all device memory of the source would have no use. */
-static uint64_t choose_buffer_size(const struct capture *capture)
+/* A buffer larger than the source's memory on a GPU would have no use. */
+static uint64_t *choose_buffer_sizes(const struct capture *capture)
 {
-    uint64_t size = capture->request->leave_running ? capture->request->gpu_buffer : 0;
+    const struct capture_gpus *gpus = &capture->gpus;
+    uint64_t limit = capture->request->gpu_buffer, *sizes;
 
-    return capture->gpus.memory > 0 && capture->gpus.memory < size ? capture->gpus.memory : size;
+    if (limit == 0)
+        return NULL;
+    sizes = allocate((gpus->uuid_count + 1) * sizeof *sizes);
+    for (size_t i = 0; i < gpus->uuid_count; i++)
+        sizes[i] = gpus->used[i] > 0 && gpus->used[i] < limit ? gpus->used[i] : limit;
+    return sizes;
 }
 
 int capture_device_memory_prepare(struct capture *capture, struct error *error)
 {
     struct capture_device_memory *memory = &capture->device_memory;
     size_t count = count_processes_on_path(&capture->gpus.group, DEVICE_PATH_DIRECT);
+    CLEANUP(free_ptr) uint64_t *buffer_sizes = choose_buffer_sizes(capture);
     struct bulk_writer *bulk;
     int r = check_stored(&capture->gpus.group, error);
 
@@ -68,8 +75,8 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
         return r;
     /* Creating a CUDA context takes long, so the process that copies starts before anything is
      * stopped. */
-    r = device_save_prepare(bulk, capture->gpus.uuids, capture->gpus.uuid_count,
-                            choose_buffer_size(capture), &memory->save, error);
+    r = device_save_prepare(bulk, capture->gpus.uuids, capture->gpus.uuid_count, buffer_sizes,
+                            &memory->save, error);
     /* A source that continues is only frozen for a short time, so this also waits until that
      * process is ready. */
     return r < 0 || !capture->request->leave_running ? r

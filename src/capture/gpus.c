@@ -139,10 +139,11 @@ static void record_gpus_with_memory(struct capture_gpus *gpus, const struct cuda
         known = known || memory_on_gpu(&gpus->group, devices, i) > 0;
     gpus->uuid_count = 0;
     for (size_t i = 0; i < devices->count; i++) {
-        if ((known ? memory_on_gpu(&gpus->group, devices, i) > 0
-                   : gpu_is_used(&gpus->group, devices, i)) &&
+        uint64_t used = memory_on_gpu(&gpus->group, devices, i);
+
+        if ((known ? used > 0 : gpu_is_used(&gpus->group, devices, i)) &&
             cuda_uuid_parse(devices->gpus[i].uuid, &gpus->uuids[gpus->uuid_count], NULL) == 0)
-            gpus->uuid_count++;
+            gpus->used[gpus->uuid_count++] = used;
     }
 }
 

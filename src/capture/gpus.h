@@ -15,6 +15,7 @@ struct capture_gpus {
     uint64_t memory;         /* bytes of device memory of these processes */
     /* GPUs with that memory; if the driver does not report it, all that the processes use. */
     struct stasis_cu_uuid uuids[CUDA_GPUS_MAX];
+    uint64_t used[CUDA_GPUS_MAX]; /* bytes on each of them; 0: unknown */
     size_t uuid_count;
     double seconds; /* time in the NVIDIA driver while the tree was frozen */
 };

@@ -16,23 +16,22 @@ static int report_no_room(const struct gpu *gpu, uint64_t size, struct error *er
     return error_set(error, "gpu-buffer-room", 0, "%s has no room for a buffer of %s", uuid, bytes);
 }
 
-int device_buffer_make(const struct gpus *gpus, uint64_t size, struct device_buffer *ret_buffer,
-                       struct error *error)
+int device_buffer_add(struct device_buffer *buffer, size_t gpu, uint64_t size, struct error *error)
 {
-    struct device_buffer buffer = {.gpus = gpus, .size = size - size % ZEROS_PIECE};
+    const struct gpus *gpus = buffer->gpus;
+    stasis_cu_result result;
 
-    for (; buffer.size > 0 && buffer.count < gpus->count; buffer.count++) {
-        const struct gpu *gpu = &gpus->list[buffer.count];
-        stasis_cu_result result = gpus->functions.ctx_set_current(gpu->context);
-
-        if (result == STASIS_CU_SUCCESS)
-            result = gpus->functions.mem_alloc(&buffer.pointers[buffer.count], buffer.size);
-        if (result == STASIS_CU_ERROR_OUT_OF_MEMORY)
-            return report_no_room(gpu, buffer.size, error);
-        if (result != STASIS_CU_SUCCESS)
-            return gpus_failed(gpus, "cuMemAlloc", result, error);
-    }
-    *ret_buffer = buffer;
+    if (size == 0)
+        return 0;
+    size = ((size - 1) / ZEROS_PIECE + 1) * ZEROS_PIECE;
+    result = gpus->functions.ctx_set_current(gpus->list[gpu].context);
+    if (result == STASIS_CU_SUCCESS)
+        result = gpus->functions.mem_alloc(&buffer->pointers[gpu], size);
+    if (result == STASIS_CU_ERROR_OUT_OF_MEMORY)
+        return report_no_room(&gpus->list[gpu], size, error);
+    if (result != STASIS_CU_SUCCESS)
+        return gpus_failed(gpus, "cuMemAlloc", result, error);
+    buffer->sizes[gpu] = size;
     return 0;
 }
 
@@ -69,9 +68,11 @@ int device_buffer_fill(const struct device_buffer *buffer, struct device_piece *
     stasis_cu_result result = STASIS_CU_SUCCESS;
 
     /* From the end, because the threads of the copy job reach these objects last. */
-    for (size_t gpu = 0; result == STASIS_CU_SUCCESS && gpu < buffer->count; gpu++) {
-        uint64_t room = buffer->size;
+    for (size_t gpu = 0; result == STASIS_CU_SUCCESS && gpu < gpus->count; gpu++) {
+        uint64_t room = buffer->sizes[gpu];
 
+        if (room == 0)
+            continue;
         result = gpus->functions.ctx_set_current(gpus->list[gpu].context);
         for (size_t i = count; result == STASIS_CU_SUCCESS && room > 0 && i-- > 0;) {
             if (objects[i].gpu == gpu)

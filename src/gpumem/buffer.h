@@ -10,16 +10,15 @@
 
 struct device_buffer {
     const struct gpus *gpus;
-    size_t count; /* it exists on the first `count` GPUs */
     stasis_cu_pointer pointers[VAULT_GPUS];
-    uint64_t size; /* on each of them, a multiple of ZEROS_PIECE */
+    uint64_t sizes[VAULT_GPUS]; /* multiples of ZEROS_PIECE; 0: that GPU has none */
 };
 
-/* Allocates up to `size` bytes on each GPU in the list. Call it before the source is saved. Later
- * it could take memory that the driver has freed, and needs again when the source continues.
- * Errors: "gpu-buffer-room", "cuda-failed". The memory is freed when the process ends. */
-int device_buffer_make(const struct gpus *gpus, uint64_t size, struct device_buffer *ret_buffer,
-                       struct error *error);
+/* Allocates `size` bytes, rounded up, on one of the `gpus` of the buffer. Call it before the source
+ * is saved. Later it could take memory that the driver has freed, and needs again when the source
+ * continues. Errors: "gpu-buffer-room", "cuda-failed". The memory is freed when the process ends.
+ */
+int device_buffer_add(struct device_buffer *buffer, size_t gpu, uint64_t size, struct error *error);
 
 /* Copies the last data of `count` objects with the given sizes into the buffer, as much as fits,
  * and sets their member `moved`. Errors: "cuda-failed". */

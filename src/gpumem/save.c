@@ -47,8 +47,8 @@ struct device_save {
     struct bulk_sink *sink;
     struct stasis_cu_uuid gpu_uuids[VAULT_GPUS];
     size_t gpu_count;
-    uint64_t buffer_size;
-    int near, far; /* sockets: vaults go to the leaf */
+    const uint64_t *buffer_sizes; /* for each of them; NULL: none */
+    int near, far;                /* sockets: vaults go to the leaf */
     struct helper *helper;
     struct saved_process processes[DEVICE_SAVE_PROCESSES];
     size_t count;
@@ -99,7 +99,7 @@ static void release_sources(void *context)
 
     (void)ipc_send(save->far, "", 1, NULL, 0);
     /* While the buffer is written, this process must not keep memory that a source frees. */
-    for (size_t i = 0; save->buffer.count > 0 && i < save->imported_count; i++) {
+    for (size_t i = 0; save->buffer_sizes && i < save->imported_count; i++) {
         (void)save->gpus.functions.mem_unmap(save->imported[i].pointer, save->imported[i].size);
         (void)save->gpus.functions.mem_release(save->imported[i].handle);
     }
@@ -271,10 +271,14 @@ static int open_gpus(struct device_save *save, struct error *error)
     CLEANUP(error_done) struct error first = ERROR_INIT;
     int r = gpus_open(&save->gpus, error);
 
+    save->buffer.gpus = &save->gpus;
     for (size_t i = 0; r >= 0 && i < save->gpu_count; i++) {
         CLEANUP(error_done) struct error own = ERROR_INIT;
+        int gpu = gpus_require(&save->gpus, &save->gpu_uuids[i], &own);
 
-        if (gpus_require(&save->gpus, &save->gpu_uuids[i], &own) < 0 && !first.code)
+        if (gpu >= 0 && save->buffer_sizes)
+            r = device_buffer_add(&save->buffer, (size_t)gpu, save->buffer_sizes[i], error);
+        else if (gpu < 0 && !first.code)
             error_move(&first, &own);
     }
     if (r < 0 || save->gpus.count > 0 || save->gpu_count == 0)
@@ -298,9 +302,6 @@ static int save_memory(void *context, const struct progress *progress, struct er
         return r;
     for (size_t i = 0; i < save->gpus.count; i++)
         zeros_open(&save->gpus, i, &save->finders[i]);
-    r = device_buffer_make(&save->gpus, save->buffer_size, &save->buffer, error);
-    if (r < 0)
-        return r;
     /* Everything that takes long is done. The owner may stop the source now. */
     (void)ipc_send(save->far, "", 1, NULL, 0);
     r = receive_processes(save, error);
@@ -339,15 +340,15 @@ unsigned device_save_threads(void)
 }
 
 int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *gpus,
-                        size_t gpu_count, uint64_t buffer_size, struct device_save **ret_save,
-                        struct error *error)
+                        size_t gpu_count, const uint64_t *buffer_sizes,
+                        struct device_save **ret_save, struct error *error)
 {
     CLEANUP(free_device_save) struct device_save *save = allocate(sizeof *save);
     int r;
 
     save->near = save->far = -1;
     save->bulk = bulk;
-    save->buffer_size = buffer_size;
+    save->buffer_sizes = buffer_sizes;
     save->threads = device_save_threads();
     save->shared_objects = helper_memory(sizeof *save->shared_objects);
     if (!save->shared_objects)

@@ -29,10 +29,10 @@ struct device_source {
 unsigned device_save_threads(void);
 
 /* Starts the leaf. `bulk` has to exist until the save is freed. `gpus`: the GPUs that will be
- * needed. `buffer_size`: bytes that it allocates on each of them (gpumem/buffer.h), or 0. */
+ * needed. `buffer_sizes`: the bytes that it allocates on each (gpumem/buffer.h), or NULL. */
 int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *gpus,
-                        size_t gpu_count, uint64_t buffer_size, struct device_save **ret_save,
-                        struct error *error);
+                        size_t gpu_count, const uint64_t *buffer_sizes,
+                        struct device_save **ret_save, struct error *error);
 
 /* Waits until the leaf is ready, so that its preparations don't prolong the time for which the
  * source is stopped. "gpu-memory-worker" or "cuda-gpu-busy": there is no GPU on which it can work.

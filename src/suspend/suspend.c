@@ -118,7 +118,7 @@ static int prepare_suspend(struct suspend *suspend, struct error *error)
     /* Creating a CUDA context takes long, so the process that copies starts, and becomes ready,
      * before the workload is locked. */
     if (r == 0 && suspend->bytes > 0)
-        r = device_save_prepare(suspend->bulk, suspend->gpus.uuids, suspend->gpus.uuid_count, 0,
+        r = device_save_prepare(suspend->bulk, suspend->gpus.uuids, suspend->gpus.uuid_count, NULL,
                                 &suspend->save, error);
     return r < 0 || !suspend->save ? r : device_save_await_ready(suspend->save, error);
 }
