@@ -14,14 +14,19 @@ static bool is_secret_name(const char *name, size_t length)
 {
     static const char *const endings[] = {"password",  "passwd",    "passphrase",    "secret",
                                           "token",     "apikey",    "authorization", "credentials",
-                                          "secretkey", "accesskey", "requirepass",   "masterauth"};
+                                          "secretkey", "accesskey", "requirepass",   "masterauth",
+                                          "cookie"};
+    /* These have to be the whole part: as endings, they would also match "hotkey" and "bypass". */
+    static const char *const parts[] = {"key", "keys", "pass", "pwd"};
     size_t start = length;
 
     while (start > 0 && !strchr("-_. ", name[start - 1]))
         start--;
-    /* "key" has to be the whole part: as an ending, it would also match "hotkey". */
-    if (length - start == 3 && strncasecmp(name + start, "key", 3) == 0)
-        return true;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        if (length - start == strlen(parts[i]) &&
+            strncasecmp(name + start, parts[i], length - start) == 0)
+            return true;
+    }
     for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
         size_t size = strlen(endings[i]);
 
@@ -55,21 +60,36 @@ static struct secret_span find_url_secret(const char *scheme, const char *rest)
     return (struct secret_span){start, secret ? (size_t)(end - start) : 0};
 }
 
+static size_t measure_quoted(const char *text, char quote)
+{
+    size_t length = 0;
+
+    while (text[length] && text[length] != quote)
+        length += text[length] == '\\' && text[length + 1] ? 2 : 1;
+    return length;
+}
+
 /* Finds the value of a name inside an argument, such as a script, a query or JSON. `rest` follows
  * the name. */
 static struct secret_span find_inner_value(const char *name, const char *rest)
 {
-    const char *value = rest + strspn(rest, "\"'");
-    bool header = strncasecmp(name, "authorization:", strlen("authorization:")) == 0;
+    const char *value = rest + strspn(rest, "\"'\\");
+    bool header =
+        *rest == ':' && (strncasecmp(name, "authorization", 13) == 0 ||
+                         strncasecmp(name, "cookie", 6) == 0 || strncasecmp(name, "x-", 2) == 0);
 
+    if (text_starts_with(value, " = "))
+        value++;
     if (*value == '=' || (*value == ':' && (value != rest || header)))
         value += 1 + strspn(value + 1, " ");
     else if (*name == '-' && *rest == ' ' && rest[strspn(rest, " ")] != '-')
         value += strspn(value, " ");
     else
         return (struct secret_span){0};
+    if (text_starts_with(value, "\\\"")) /* JSON within a quoted text */
+        return (struct secret_span){value + 2, strcspn(value + 2, "\\")};
     if (*value == '"' || *value == '\'')
-        return (struct secret_span){value + 1, (size_t)(strchrnul(value + 1, *value) - value - 1)};
+        return (struct secret_span){value + 1, measure_quoted(value + 1, *value)};
     return (struct secret_span){value, strcspn(value, header ? "\"'\n" : " \t\n;&\"'")};
 }
 
@@ -82,6 +102,9 @@ int secret_hide(struct buffer *text, const char *before, const char *argument)
     /* If another option follows, the first one was a switch, such as --no-password. */
     if (is_option(before) && is_secret_name(before, strlen(before)) && argument[0] != '-')
         return buffer_printf(text, HIDDEN);
+    /* As curl(1) takes a password. Other programs take USER:GROUP, which is hidden, too. */
+    if ((text_equal(before, "-u") || text_equal(before, "--user")) && argument[first] == ':')
+        return buffer_printf(text, "%.*s" HIDDEN, (int)first + 1, argument);
     if ((argument[first] == '=' || argument[first] == ':') && is_secret_name(argument, first))
         return buffer_printf(text, "%.*s" HIDDEN, (int)first + 1, argument);
     for (const char *name = argument; r == 0 && *name;) {

@@ -25,6 +25,9 @@ static void test_secrets_are_hidden(void **state)
     expect("--api-key", "sk-123", "***");
     expect("--password", "a b", "***");
     expect("-H", "Authorization: Bearer abc", "Authorization:***");
+    expect("-H", "Cookie: s=a", "Cookie:***");
+    expect("-u", "admin:a", "admin:***");
+    expect("--api-keys", "a", "***");
     expect("--hfToken", "abc", "***");
     expect(NULL, "redis://user:pass@host:6379/0?x=@", "redis://user:***@host:6379/0?x=@");
     expect(NULL, "postgres://me@server:p@ss@host/db", "postgres://me@server:***@host/db");
@@ -40,6 +43,10 @@ static void test_secrets_inside_an_argument(void **state)
     expect(NULL, "{\"api_key\": \"a\", \"b\": 1}", "{\"api_key\": \"***\", \"b\": 1}");
     expect(NULL, "https://a@host/?token=b&c=d", "https://***@host/?token=***&c=d");
     expect(NULL, "redis://:a@one,redis://:b@two", "redis://:***@one,redis://:***@two");
+    expect("-c", "curl -H \"X-Api-Key: a b\" x", "curl -H \"X-Api-Key: ***\" x");
+    expect(NULL, "{\"key\":\"a\\\"b\"}", "{\"key\":\"***\"}");
+    expect(NULL, "{\\\"token\\\":\\\"a\\\"}", "{\\\"token\\\":\\\"***\\\"}");
+    expect(NULL, "Server=h;Pwd=a;x password = b", "Server=h;Pwd=***;x password = ***");
     expect(NULL, "x --token 'a", "x --token '***");
     expect(NULL, "x --no-password --port 1 key=", "x --no-password --port 1 key=");
 }
@@ -51,6 +58,7 @@ static void test_the_rest_stays(void **state)
     expect(NULL, "--max-tokens=512", "--max-tokens=512");
     expect("--max-num-batched-tokens", "8192", "8192");
     expect("--api-key", "--port", "--port");
+    expect("--bypass", "1", "1");
     expect(NULL, "monkey=1", "monkey=1");
     expect(NULL, "http://host:8000/a@b", "http://host:8000/a@b");
     expect("python3", "print('token: %s' % x)", "print('token: %s' % x)");
