@@ -33,6 +33,10 @@ static struct {
     void *context;
 } tick;
 
+enum { LAST_OUTPUT_SECONDS = 3 };
+
+static volatile sig_atomic_t work_is_done;
+
 /* The handler interrupts other code at any point, so it has to preserve errno. */
 static void record_signal(int number)
 {
@@ -41,6 +45,8 @@ static void record_signal(int number)
 
     recorded_signal = number;
     (void)!write(signal_event, &one, sizeof one);
+    if (work_is_done)
+        (void)alarm(LAST_OUTPUT_SECONDS);
     errno = saved;
 }
 
@@ -77,6 +83,13 @@ void interrupt_catch(void)
         (void)sigaction(numbers[i], &action, NULL);
     survive_failed_writes(SIGPIPE);
     survive_failed_writes(SIGXFSZ);
+}
+
+void interrupt_finish(void)
+{
+    work_is_done = 1;
+    if (recorded_signal)
+        (void)alarm(LAST_OUTPUT_SECONDS);
 }
 
 void interrupt_set_limit(interrupt_limit *function, void *context)

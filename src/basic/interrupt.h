@@ -13,6 +13,10 @@
  * kind ends the program. SIGPIPE and SIGXFSZ no longer do. */
 void interrupt_catch(void);
 
+/* Call it when only output is left, whose reader may be stalled. An earlier or later signal then
+ * ends the program after three seconds, unless it has exited with its own status by then. */
+void interrupt_finish(void);
+
 /* Returns the time by which the work has to be finished (clock_now_usec). It is called again when
  * that time has passed, so that work which makes progress can get more time. */
 typedef uint64_t interrupt_limit(void *context);

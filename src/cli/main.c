@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
+#include "basic/interrupt.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/container-choice.h"
@@ -111,6 +112,7 @@ static int run_command(struct invocation *invocation)
     progress_line_free(line);
     if (queued)
         (void)fclose(queued);
+    interrupt_finish();
     result = command_exit_status(invocation, result, &error);
     error_done(&error);
     return result;

@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from harness import equal, program, wait_until
+from harness import equal, program, read, wait_until
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl
 
@@ -181,6 +181,17 @@ def test_checkpoint_passes_a_stalled_reader(root):
         process = subprocess.Popen([SNAPSHOTCTL, "--root", root, "checkpoint", "w"], stdout=pipe, stderr=pipe)
         wait_until(pathlib.Path(root, "w/versions/1").exists, "the snapshot")
     equal(process.wait(30), 0, "status")
+
+
+def test_signal_ends_an_error_that_nobody_reads(root):
+    with full_pipe() as pipe:
+        process = subprocess.Popen([SNAPSHOTCTL, "--root", root, "restore", "nothing"], stderr=pipe)
+        try:
+            wait_until(lambda: "pipe_write" in read(f"/proc/{process.pid}/wchan"), "the error")
+            process.terminate()
+            process.wait(30)
+        finally:
+            process.kill()
 
 
 def test_output_to_a_full_disk(root):
