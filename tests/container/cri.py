@@ -113,7 +113,7 @@ class Pod:
     def create(self, image, name, command=(), arguments=(), *, mounts=(), env=None, user=None,
                caps=None, drop=(), read_only=False, privileged=False, terminal=False,
                no_new_privileges=False, seccomp=True, attempt=0, memory=0, labels=None,
-               annotations=None):
+               annotations=None, devices=()):
         """Creates and does not start; returns the id."""
         m = self.cri.messages
         security = m.LinuxContainerSecurityContext(
@@ -138,6 +138,8 @@ class Pod:
             mounts=[m.Mount(host_path=str(source), container_path=target,
                             readonly=bool(how) and "ro" in how[0].split(","))
                     for source, target, *how in mounts],
+            devices=[m.Device(host_path=str(path), container_path=str(path), permissions="rwm")
+                     for path in devices],
             log_path=f"{name}-{attempt}.log", tty=terminal, labels=labels or {},
             annotations=annotations or {},
             linux=m.LinuxContainerConfig(

@@ -4,6 +4,8 @@ into other containers.
 
 The containers have busybox and, read-only, the machine's libraries and the stand-in. tests/gpu
 does the same on a real GPU."""
+import concurrent.futures
+import functools
 import json
 import os
 import pathlib
@@ -15,8 +17,9 @@ import subprocess
 
 import machine
 import pytest
+from agent_setup import AgentSetup
 
-from harness import SOURCE, Skip, contains, equal, program
+from harness import SOURCE, Skip, contains, equal, program, tree
 
 SNAPSHOTCTL, BUILD = program("src/cli/snapshotctl"), program("")
 WORKLOAD, FAKE = program("tests/cuda/cuda-workload"), program("tests/lib/fake-cuda")
@@ -79,6 +82,10 @@ class Setup:
     def target(self, **options):
         return self.run("/opt/share/" + pathlib.Path(ENTRYPOINT).name, "--wait", "120", **options)
 
+    @functools.cached_property
+    def agent_node(self):
+        return AgentSetup(self.here)
+
     def bundle(self):
         """The mount with what a container restores itself by."""
         bundle = self.here.directory / "bundle"
@@ -132,6 +139,10 @@ def device_files():
     finally:
         for file in files:
             pathlib.Path(file).unlink(missing_ok=True)
+
+
+def stopped_in(root):
+    return [pid for pid in tree(root) if ") T " in machine.read(f"/proc/{pid}/stat")]
 
 
 def need_library():
@@ -411,6 +422,33 @@ def test_failures(setup):
         equal(source.alive(), True, "the source lives")
         verify(source, 1)
         source.delete()
+
+
+@pytest.mark.parametrize("point", ["device-memory", "frozen", "device-memory-read"])
+def test_death_of_the_agent(setup, own_network, point):
+    """The container gets its device memory back when the agent and its operation are killed"""
+    del own_network
+    need_library()
+    node = setup.agent_node
+    mounts = [(path, path, "ro") for path in LIBRARIES]
+    mounts += [(setup.share, "/opt/share", "ro"), (setup.config, "/machine", "ro")]
+    source = node.pod.run(
+        "busybox", point, ["/opt/share/" + pathlib.Path(WORKLOAD).name, "--megabytes", "8"],
+        mounts=mounts, devices=[setup.device], caps=["MKNOD"],
+        env={"LD_LIBRARY_PATH": "/opt/share", "FAKE_CUDA_CONFIG": "/machine/gpus", **PRELOADED})
+    source.wait_text("ready")
+    request = {"container_id": source.id, "checkpoint_id": point}
+    with (concurrent.futures.ThreadPoolExecutor() as pool,
+          node.agent(**setup.environment, STASIS_FAULT=f"capture-{point}:stop") as agent):
+        pool.submit(node.ask, "/checkpoint", request)
+        machine.wait_until(lambda: stopped_in(agent.pid), "the fault point")
+        for pid in (*stopped_in(agent.pid), agent.pid):
+            os.kill(pid, signal.SIGKILL)
+    verify(source, 1)
+    with node.agent(**setup.environment):
+        equal(node.ask("/checkpoint", request)[0], 200, "the status of the next agent")
+    verify(source, 2)
+    source.stop()
 
 
 def test_failed_restores(setup):

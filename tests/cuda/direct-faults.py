@@ -6,6 +6,7 @@ the stand-in driver. After every test it answers right, with the memory that it 
 so.
 """
 
+import contextlib
 import os
 import pathlib
 import random
@@ -16,8 +17,9 @@ import time
 
 import pytest
 from preloaded import never_pauses, odd, on_two_gpus, report_gpus, saved_twice, stopped, taking_part
+from support import status_field
 
-from harness import Failure, alive, check, wait_until
+from harness import Failure, alive, check, tree, wait_until
 
 pytestmark = pytest.mark.fake_only
 POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
@@ -123,6 +125,36 @@ def test_capture_survives_kills(setup):
         except Failure as failure:
             raise Failure(f"{victims} killed after {moment:.3f} s, {options}: {failure}\n{done}") \
                 from None
+
+
+def supervisor_of(pid):
+    root = int(status_field(pid, pid, "PPid"))
+    return int(status_field(root, root, "PPid"))
+
+
+def test_everything_is_killed_as_by_a_reset_of_the_node(setup):
+    # Afterwards there is the earlier snapshot, or a complete new one.
+    source = never_pauses(setup)
+    source.save("--leave-running")
+    for point in ("capture-device-memory", "capture-frozen", "capture-device-memory-saved",
+                  "image-rename", "capture-published"):
+        source.verify_sums()
+        running = source.start("checkpoint", source.name, fault=f"{point}:stop")
+        wait_until(lambda running=running: running.poll() is not None or stopped(running.pid), point)
+        if running.poll() is not None:
+            raise Failure(f"{point}: {source.end(running)}")
+        everything = {*tree(running.pid), *tree(supervisor_of(source.pid)), *source.helpers()}
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in everything:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, number)
+        source.end(running)
+        wait_until(lambda pids=everything: not any(map(alive, pids)), "the end of all processes")
+        source.must("verify", source.name)
+        if point == "capture-published":
+            source.saved_count = source.count
+        source.restore()
+    source.verify_sums()
 
 
 def test_restore_survives_kills(setup):

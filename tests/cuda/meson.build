@@ -73,5 +73,5 @@ endif
 
 test('cuda-containers', python,
   args: [harness, files('../container/cuda.py')],
-  depends: [snapshotctl, cuda_odd_workload, cuda_workload, restore_entrypoint, workload_static, gpumem_preload, container_restore, criu_inside, nsrestore, stasis_plugin, fake_cuda, fake_nvml],
+  depends: [snapshotctl, snapshot_agent, cuda_odd_workload, cuda_workload, restore_entrypoint, workload_static, gpumem_preload, container_restore, criu_inside, nsrestore, stasis_plugin, fake_cuda, fake_nvml],
   suite: 'container', protocol: 'tap', timeout: 600)
