@@ -38,6 +38,13 @@ def test_shared_memory_is_stored_once(kind, in_bulk):
         expect(SIZE < manifest["bytes"] < 2 * SIZE, f"one copy, seen {manifest['bytes']} bytes")
 
 
+@pytest.mark.parametrize("kind", ["guarded", "locked"])
+def test_guard_pages_and_locks_stay(kind):
+    with Case(WORKLOAD, kind) as case:
+        saved = save_and_restore(case)["bulk"]["memory"]["process"]
+        expect(saved > SIZE - MIB, f"the memory in the bulk data, seen {saved} bytes")
+
+
 @pytest.mark.parametrize("kind, method, least, most", [
     ("private", "none", 0, 0), ("private", "lz4", SIZE // 2, SIZE), ("private", "zstd", SIZE // 2, SIZE),
     ("shared", "zstd", SIZE // 2, SIZE), ("private", "auto", 0, SIZE)])
