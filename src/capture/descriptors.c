@@ -21,6 +21,7 @@
 #include "criu/images/open-descriptors.h"
 #include "criu/inside/fifos.h"
 #include "extra/socket-options.h"
+#include "proc/terminal-queue.h"
 
 enum { PATHS_MAXIMUM = 16 << 20 };
 
@@ -57,6 +58,13 @@ static const char *find_unsaved_input(const struct open_descriptor *open, int co
     struct pollfd question = {.fd = copy, .events = POLLIN | POLLPRI | POLLRDHUP};
     int waiting = 0;
 
+    if (open->kind == FILE_KIND_TERMINAL) {
+        bool waits = ioctl(copy, FIONREAD, &waiting) == 0 && waiting > 0;
+
+        return waits && !terminal_queue_is_movable(copy, terminal_find_end(copy))
+                   ? "data of a terminal"
+                   : NULL;
+    }
     if (is_socket(open) && poll(&question, 1, 0) > 0 && question.revents & (POLLERR | POLLPRI))
         return question.revents & POLLERR ? "errors" : "out-of-band data";
     /* CRIU saves the messages in TCP, unix and netlink sockets. */
@@ -148,7 +156,8 @@ static int walk_descriptors(struct descriptor_walk *walk, struct error *error)
         const struct open_descriptor *open = &descriptors.by_file[i];
 
         if ((i == 0 || open[-1].file != open->file) &&
-            (is_socket(open) || is_watch(open) || open->kind == FILE_KIND_FIFO))
+            (is_socket(open) || is_watch(open) || open->kind == FILE_KIND_FIFO ||
+             open->kind == FILE_KIND_TERMINAL))
             r = inspect_descriptor(walk, open, error);
     }
     if (r < 0 || walk->fifos.length == 0)

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The workloads of state.py with terminals, files of /proc, and files in /dev/shm."""
+import contextlib
 import ctypes
 import fcntl
+import itertools
 import mmap
 import os
 import select
@@ -27,18 +29,38 @@ def terminal_data(_):
     master, slave = os.openpty()
 
     def fill():
-        os.write(slave, b"out\n" * 1000)
+        os.write(slave, b"out\n" * 500)
         os.write(master, b"line\nended\x04\x16\x7fpart")
         assert select.select([slave], [], [], 5)[0]
 
     def empty_and_fill():
         os.write(master, b"\n")
         lines = [read_exactly(slave, 1) for _ in range(3)]
-        output = read_exactly(master, 5000)
+        output = read_exactly(master, 2500)
         while not output.endswith(b"part\r\n") and (more := read_exactly(master, 1)):
             output += more
         fill()
         return lines, output, termios.tcgetattr(slave)
+    fill()
+    return empty_and_fill
+
+
+def full_terminal(_):
+    """More output than can be put back. The source keeps all of it."""
+    master, slave = os.openpty()
+    os.set_blocking(slave, False)
+
+    def fill():
+        KEPT[:] = [b""]
+        with contextlib.suppress(BlockingIOError):
+            for number in itertools.count():
+                line = b"%79d " % number
+                KEPT[0] += line[:os.write(slave, line)]
+
+    def empty_and_fill():
+        same = read_exactly(master, len(KEPT[0])) == KEPT[0]
+        fill()
+        return same
     fill()
     return empty_and_fill
 

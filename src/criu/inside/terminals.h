@@ -5,8 +5,9 @@
  * translated a second time, and a line that is still being typed is missing. A source that was to
  * end does not get them back at all if the checkpoint fails afterwards.
  *
- * Here the data return to the source as soon as both ends are read. They are written with the
- * processing of termios(3) turned off, also in a restore.
+ * Here the data return to the source as soon as they are read, with the processing of termios(3)
+ * turned off. A restore writes them in the same way. Data that might not fit again are not touched
+ * (proc/terminal-queue.h), and the capture reports them.
  */
 #pragma once
 
@@ -15,7 +16,7 @@
 
 /* Makes a read(2) of CRIU if it concerns such data. Returns false if the call has to be made as it
  * is. `ret`: what read(2) returns. */
-bool terminals_replace_read(int fd, void *data, size_t size, ssize_t *ret);
+bool terminals_replace_read(int fd, void *buffer, size_t size, ssize_t *ret);
 
 /* The same for write(2). */
 bool terminals_replace_write(int fd, const void *data, size_t size, ssize_t *ret);
