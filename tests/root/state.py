@@ -251,6 +251,7 @@ ROWS = [
     ("proc_file_of_descriptor", refused, "proc-file"),
     ("file_of_first_thread", kept),
     ("timer_of_ended_thread", kept),
+    ("timer_of_thread_clock", kept),
     ("lock_of_mapping", reported, "lock-lost"),
     ("directory_position", reported, "directory-position"),
     ("watch_of_deleted_file", refused, "watch-unnamed"),

@@ -6,6 +6,7 @@ import fcntl
 import itertools
 import mmap
 import os
+import queue
 import select
 import signal
 import stat
@@ -102,6 +103,25 @@ def timer_of_ended_thread(_):
         call(libc.timer_create, time.CLOCK_MONOTONIC, event, ctypes.byref(timer))
     in_thread(create, stays=False)
     return lambda: libc.timer_getoverrun(timer)
+
+
+def timer_of_thread_clock(_):
+    """As a profiler has it. The thread computes until its timer fires."""
+    requests, answers = queue.SimpleQueue(), queue.SimpleQueue()
+
+    def profile():
+        timer = ctypes.c_void_p()
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGPROF])
+        event = struct.pack("qiii44x", 0, signal.SIGPROF, 4, threading.get_native_id())
+        call(libc.timer_create, time.CLOCK_THREAD_CPUTIME_ID, event, ctypes.byref(timer))
+        while requests.get():
+            call(libc.timer_settime, timer, 0, struct.pack("4q", 0, 0, 0, 10**7), None)
+            end = time.thread_time() + 1
+            while not (fired := signal.sigtimedwait([signal.SIGPROF], 0)) and time.thread_time() < end:
+                pass
+            answers.put(bool(fired))
+    threading.Thread(target=profile, daemon=True).start()
+    return lambda: requests.put(True) or answers.get()
 
 
 def lock_of_mapping(directory):

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
 #include "criu/images/message.h"
+#include "criu/images/timers.h"
 #include "criu/inside/calls.h"
 #include "criu/inside/deferred-state.h"
 #include "criu/inside/reserve.h"
@@ -158,33 +158,6 @@ static void take_sequences(Criu__Core *core, struct deferred_state *record)
     core->thread->rseq = NULL;
 }
 
-static bool has_thread(const Criu__ProcessEntry *process, int32_t thread)
-{
-    for (size_t i = 0; i < process->n_threads; i++) {
-        if (process->threads[i] == (uint32_t)thread)
-            return true;
-    }
-    return false;
-}
-
-/* A timer outlives the thread that it signals, and signals nobody from then on. The kernel would
- * refuse to create it for that thread again. Returns whether a timer was changed. */
-static bool silence_orphaned_timers(const Criu__ProcessEntry *process, const Criu__Core *core)
-{
-    const Criu__TaskTimers *timers = core->task ? core->task->timers : NULL;
-    bool changed = false;
-
-    for (size_t i = 0; timers && i < timers->n_posix; i++) {
-        Criu__PosixTimer *timer = timers->posix[i];
-
-        if (timer->notification & SIGEV_THREAD_ID && !has_thread(process, timer->thread)) {
-            timer->notification = SIGEV_NONE;
-            changed = true;
-        }
-    }
-    return changed;
-}
-
 /* Returns 1 for a 32-bit program, which is left as it is. */
 static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry *process,
                       struct deferred_state *record, struct error *error)
@@ -199,7 +172,7 @@ static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry 
         return r;
     if (core->x86 && core->x86->registers->mode == MODE_32_BIT)
         return 1;
-    changed = silence_orphaned_timers(process, core);
+    changed = image_fix_posix_timers(process, core);
     if (core->thread && core->thread->rseq)
         take_sequences(core, record);
     else if (!changed)
