@@ -252,6 +252,7 @@ ROWS = [
     ("file_of_first_thread", kept),
     ("timer_of_ended_thread", kept),
     ("timer_of_thread_clock", kept),
+    ("permissions_of_child", kept),
     ("lock_of_mapping", reported, "lock-lost"),
     ("directory_position", reported, "directory-position"),
     ("watch_of_deleted_file", refused, "watch-unnamed"),

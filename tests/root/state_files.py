@@ -179,6 +179,28 @@ def taken_edge(_):
     return lambda: epoll.poll(0)
 
 
+def permissions_of_child(_):
+    """Parent and child have the same ranges. Each may run code where the other may not."""
+    guarded = call(libc.syscall, 9, 0, 5 * mmap.PAGESIZE, 0, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, 0)
+    pages, (reader, writer) = (guarded + mmap.PAGESIZE, guarded + 3 * mmap.PAGESIZE), os.pipe()
+
+    def protect(*permissions):
+        for page, permission in zip(pages, permissions):
+            call(libc.mprotect, page, mmap.PAGESIZE, permission)
+            ctypes.memset(page, 1, 1)
+    protect(3, 7)
+    if not (child := os.fork()):
+        protect(7, 3)
+        os.write(writer, b"x")
+        time.sleep(9999)
+    os.read(reader, 1)
+
+    def read_permissions():
+        with open(f"/proc/{child}/maps", encoding="utf-8") as maps:
+            return [line.split()[1] for line in maps if int(line.split("-")[0], 16) in pages]
+    return read_permissions
+
+
 def taken_stop(_):
     child = os.fork() or signal.pause()
     os.kill(child, signal.SIGSTOP)

@@ -12,6 +12,7 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
+#include "criu/images/inherited-memory.h"
 #include "criu/images/message.h"
 #include "criu/images/timers.h"
 #include "criu/inside/calls.h"
@@ -43,6 +44,7 @@ struct deferral {
     bool reserves;
     struct deferred_state *records;
     size_t count;
+    json_t *seen; /* for image_fix_inherited_memory() */
 };
 
 static int refuse_image(struct error *error, const char *name, const char *why)
@@ -137,6 +139,9 @@ static int defer_memory(struct deferral *deferral, struct deferred_state *record
         return r;
     if (!is_in_order(memory))
         r = refuse_image(error, name, "impossible mappings");
+    if (r == 0)
+        r = image_fix_inherited_memory(deferral->directory, record->process, memory, deferral->seen,
+                                       error);
     deferral->reserves |= is_over_maximum(memory);
     if (r == 0 && take_kernel_code(memory, record)) {
         data = allocate(criu__memory__get_packed_size(memory));
@@ -243,7 +248,7 @@ static int write_records(const struct deferral *deferral, struct error *error)
 
 int criu_images_defer_state(int directory, bool strict, bool *ret_reserves, struct error *error)
 {
-    struct deferral deferral = {.directory = directory, .strict = strict};
+    struct deferral deferral = {.directory = directory, .strict = strict, .seen = json_object()};
     int r = 0;
 
     *ret_reserves = false;
@@ -260,5 +265,6 @@ int criu_images_defer_state(int directory, bool strict, bool *ret_reserves, stru
     *ret_reserves = deferral.reserves;
 #endif
     free(deferral.records);
+    json_decref(deferral.seen);
     return r;
 }
