@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks for state that CRIU saves without an error, but restores differently. */
 #include <fcntl.h>
+#include <inttypes.h>
 #include <linux/kcmp.h>
 #include <linux/sockios.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "basic/cleanup.h"
@@ -270,24 +273,27 @@ static bool has_locked_descriptor(const struct inspection *inspection, uint64_t 
     return false;
 }
 
-static void check_lock_of_mapping(struct inspection *inspection, const struct inspected *inspected,
-                                  uint64_t inode)
+/* A JVM locks its statistics like this, and only protects them from other JVMs with its id. */
+static void check_lock_of_mapping(struct inspection *inspection, dev_t device, uint64_t inode)
 {
-    for (size_t i = 0; i < inspected->mappings.count; i++) {
-        const struct mapping *mapping = &inspected->mappings.mappings[i];
+    for (size_t i = 0; i < inspection->count; i++) {
+        const struct inspected *inspected = &inspection->processes[i];
 
-        if (mapping->inode != inode)
-            continue;
-        if (!has_locked_descriptor(inspection, inode))
-            finding_add(inspection, "lock-lost", PREFLIGHT_WARN, inspected->process, NULL,
-                        "only a mapping keeps its lock on %s, which a copy will not have",
-                        mapping->name);
-        return;
+        for (size_t j = 0; j < inspected->mappings.count; j++) {
+            const struct mapping *mapping = &inspected->mappings.mappings[j];
+
+            if (mapping->inode != inode || mapping->device != device)
+                continue;
+            if (!strstr(mapping->name, "/hsperfdata_") && !has_locked_descriptor(inspection, inode))
+                finding_add(inspection, "lock-lost", PREFLIGHT_WARN, inspected->process, NULL,
+                            "it has mapped %s, whose lock a copy will not have", mapping->name);
+            return;
+        }
     }
 }
 
-/* A lock of flock(2) lasts as long as the open file, and a mapping keeps that open. A line of
- * proc_locks(5) is "1: FLOCK  ADVISORY  WRITE PID MAJOR:MINOR:INODE 0 EOF". */
+/* Locks of flock(2) and F_OFD_SETLK last as long as the open file, and a mapping keeps that open.
+ * proc_locks(5) names the process that has taken the first kind, and -1 for the second. */
 static void check_locks_of_mappings(struct inspection *inspection)
 {
     CLEANUP(free_ptr) char *text = NULL;
@@ -296,14 +302,16 @@ static void check_locks_of_mappings(struct inspection *inspection)
     if (file_read(AT_FDCWD, "/proc/locks", 16 << 20, &text, NULL) < 0)
         return;
     for (cursor = text; (line = parse_line(&cursor));) {
-        const char *kind = strstr(line, ": FLOCK "), *inode = strrchr(line, ':');
-        uint64_t pid = kind ? parse_leading_number(kind + strcspn(kind, "0123456789")) : 0;
+        unsigned major, minor;
+        uint64_t inode;
+        int pid;
 
-        for (size_t i = 0; pid > 0 && i < inspection->count; i++) {
-            if ((uint64_t)inspection->processes[i].process->pid == pid)
-                check_lock_of_mapping(inspection, &inspection->processes[i],
-                                      parse_leading_number(inode + 1));
-        }
+        if ((!strstr(line, ": FLOCK ") && !strstr(line, ": OFDLCK ")) ||
+            /* NOLINTNEXTLINE(cert-err34-c): the kernel writes these numbers */
+            sscanf(line, "%*s %*s %*s %*s %d %x:%x:%" SCNu64, &pid, &major, &minor, &inode) != 4)
+            continue;
+        if (pid <= 0 || process_tree_find(&inspection->tree, pid) || kill(pid, 0) < 0)
+            check_lock_of_mapping(inspection, makedev(major, minor), inode);
     }
 }
 
