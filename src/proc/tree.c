@@ -14,6 +14,7 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "proc/parse.h"
+#include "proc/thread-id.h"
 
 #define ATTEMPTS 20
 #define CHILDREN_MAX ((size_t)16 << 20)
@@ -231,6 +232,21 @@ void process_tree_continue(pid_t root, pid_t except)
     }
 }
 
+static bool is_later_thread(const struct process_tree *tree, pid_t inner)
+{
+    pid_t outer;
+
+    for (size_t i = 0; i < tree->count; i++) {
+        if (tree->processes[i].inner_pid == inner)
+            return false;
+    }
+    for (size_t i = 0; i < tree->count; i++) {
+        if (thread_id_to_outer(tree->processes[i].pid, inner, &outer) == 0)
+            return true;
+    }
+    return false;
+}
+
 bool process_tree_has_inner_file(const struct process_tree *tree, const char *path)
 {
     const struct process *root = &tree->processes[0];
@@ -242,8 +258,10 @@ bool process_tree_has_inner_file(const struct process_tree *tree, const char *pa
     pid = thread = strtol(path + strlen("/proc/"), &rest, 10);
     if (text_starts_with(rest, "/task/"))
         thread = strtol(rest + strlen("/task/"), &rest, 10);
-    if (pid <= 0 || (thread == pid && !text_starts_with(rest, "/fdinfo/")))
+    if (pid <= 0)
         return false;
+    if (thread == pid && !text_starts_with(rest, "/fdinfo/"))
+        return is_later_thread(tree, (pid_t)pid);
     /* Only a tree in this pid namespace can name a process outside of it. */
     return root->inner_pid != root->pid || process_tree_find(tree, (pid_t)pid) ||
            faccessat(AT_FDCWD, path, F_OK, 0) < 0;

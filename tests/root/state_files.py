@@ -84,6 +84,10 @@ def proc_file_of_thread(_):
     in_thread(lambda: os.open("/proc/thread-self/stat", os.O_RDONLY), stays=True)
 
 
+def proc_file_by_thread_id(_):
+    in_thread(lambda: os.open(f"/proc/{threading.get_native_id()}/stat", os.O_RDONLY), stays=True)
+
+
 def proc_file_of_descriptor(_):
     os.dup2(0, 50)
     os.open("/proc/self/fdinfo/50", os.O_RDONLY)
