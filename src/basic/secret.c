@@ -17,9 +17,13 @@ static bool is_secret_name(const char *name, size_t length)
                                           "secretkey", "accesskey", "requirepass",   "masterauth",
                                           "cookie"};
     /* These have to be the whole part: as endings, they would also match "hotkey" and "bypass". */
-    static const char *const parts[] = {"key", "keys", "pass", "pwd"};
+    static const char *const parts[] = {"key", "pass", "pwd"};
     size_t start = length;
 
+    if (length == strlen("PWD") && text_starts_with(name, "PWD")) /* the current directory */
+        return false;
+    if (length >= strlen("api-keys") && strncasecmp(name + length - 8, "api-keys", 8) == 0)
+        return true;
     while (start > 0 && !strchr("-_. ", name[start - 1]))
         start--;
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
@@ -74,11 +78,11 @@ static size_t measure_quoted(const char *text, char quote)
 static struct secret_span find_inner_value(const char *name, const char *rest)
 {
     const char *value = rest + strspn(rest, "\"'\\");
-    bool header =
-        *rest == ':' && (strncasecmp(name, "authorization", 13) == 0 ||
-                         strncasecmp(name, "cookie", 6) == 0 || strncasecmp(name, "x-", 2) == 0);
+    bool header = *rest == ':' && (memchr(name, '-', (size_t)(rest - name)) ||
+                                   strncasecmp(name, "authorization", 13) == 0 ||
+                                   strncasecmp(name, "cookie", 6) == 0);
 
-    if (text_starts_with(value, " = "))
+    if (text_starts_with(value, " = ") || (value != rest && text_starts_with(value, " : ")))
         value++;
     if (*value == '=' || (*value == ':' && (value != rest || header)))
         value += 1 + strspn(value + 1, " ");

@@ -47,6 +47,8 @@ static void test_secrets_inside_an_argument(void **state)
     expect(NULL, "{\"key\":\"a\\\"b\"}", "{\"key\":\"***\"}");
     expect(NULL, "{\\\"token\\\":\\\"a\\\"}", "{\\\"token\\\":\\\"***\\\"}");
     expect(NULL, "Server=h;Pwd=a;x password = b", "Server=h;Pwd=***;x password = ***");
+    expect("-c", "curl -H 'PRIVATE-TOKEN: a'", "curl -H 'PRIVATE-TOKEN: ***'");
+    expect(NULL, "{\"password\" : \"a\"}", "{\"password\" : \"***\"}");
     expect(NULL, "x --token 'a", "x --token '***");
     expect(NULL, "x --no-password --port 1 key=", "x --no-password --port 1 key=");
 }
@@ -58,6 +60,8 @@ static void test_the_rest_stays(void **state)
     expect(NULL, "--max-tokens=512", "--max-tokens=512");
     expect("--max-num-batched-tokens", "8192", "8192");
     expect("--api-key", "--port", "--port");
+    expect("--max-keys", "5", "5");
+    expect(NULL, "PWD=/a", "PWD=/a");
     expect("--bypass", "1", "1");
     expect(NULL, "monkey=1", "monkey=1");
     expect(NULL, "http://host:8000/a@b", "http://host:8000/a@b");
