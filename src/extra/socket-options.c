@@ -306,7 +306,8 @@ static bool is_connected(int fd, const struct socket_kind *kind)
            state != TCP_STATE_CLOSED && state != TCP_STATE_LISTENING;
 }
 
-/* With IP options, the kernel reports a size that no program has set, or may set. */
+/* With IP options, and after a connection on the loopback device has ended, the kernel reports a
+ * size that no program has set, or may set. */
 static bool is_computed_segment_size(const struct socket_option *option,
                                      const struct option_value *value)
 {
@@ -314,7 +315,7 @@ static bool is_computed_segment_size(const struct socket_option *option,
 
     memcpy(&size, value->data, sizeof size);
     return option->level == IPPROTO_TCP && option->option == TCP_MAXSEG &&
-           size < TCP_SEGMENT_MINIMUM;
+           (size < TCP_SEGMENT_MINIMUM || size > INT16_MAX);
 }
 
 static void add_value(json_t *values, const char *name, const struct option_value *value)

@@ -208,6 +208,7 @@ ROWS = [
     ("open_shared_memory", kept),
     ("waiting_client", skipped_on_request),
     ("closed_peer", restored_again),
+    ("finished_connection", kept),
     ("closed_sender", reported, "unread-lost"),
     ("file_of_ended_child", kept),
     ("foreign_address", kept),

@@ -190,6 +190,15 @@ def closed_sender(_):
         sender.send(bytes(1 << 24), socket.MSG_DONTWAIT)
 
 
+def finished_connection(_):
+    """Both ends have closed it, but one descriptor is still open."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        KEPT.append(socket.create_connection(server.getsockname()))
+        KEPT[-1].shutdown(socket.SHUT_WR)
+        server.accept()[0].close()
+    assert KEPT[-1].recv(1) == b""
+
+
 def closed_peer(_):
     """The end of each copy leaves a connection without a process."""
     server = socket.create_server(("127.0.0.1", 0))
