@@ -61,6 +61,10 @@ static const char *find_unsaved_input(const struct open_descriptor *open, int co
     if (open->kind == FILE_KIND_TERMINAL) {
         bool waits = ioctl(copy, FIONREAD, &waiting) == 0 && waiting > 0;
 
+        /* The master of a copy would wait for ever, although its slave is closed. */
+        if (terminal_find_end(copy) == TERMINAL_MASTER && poll(&question, 1, 0) > 0 &&
+            question.revents & POLLHUP)
+            return "data or the end of a terminal";
         return waits && !terminal_queue_is_movable(copy, terminal_find_end(copy))
                    ? "data of a terminal"
                    : NULL;

@@ -66,6 +66,10 @@ def full_terminal(_):
     return empty_and_fill
 
 
+def closed_terminal(_):
+    os.close(os.openpty()[1])
+
+
 def in_thread(function, stays):
     done = threading.Event()
 
