@@ -251,18 +251,10 @@ void capture_container_remove_links(int images, int root)
 /* Returns the mount point of the volume that a path is in, or NULL. */
 static const char *find_volume(const struct container_view *view, const char *path)
 {
-    size_t best = 0, length = 0;
+    const struct mount *holder = mount_table_find_path(&view->mounts, path);
 
-    for (size_t i = 0; i < view->mounts.count; i++) {
-        const char *point = view->mounts.mounts[i].point;
-        size_t n = text_equal(point, "/") ? 0 : strlen(point);
-
-        if (n < length || strncmp(path, point, n) != 0 || path[n] != '/')
-            continue;
-        best = i;
-        length = n;
-    }
-    return length > 0 && view->roles[best] == MOUNT_VOLUME ? view->mounts.mounts[best].point : NULL;
+    return holder && view->roles[holder - view->mounts.mounts] == MOUNT_VOLUME ? holder->point
+                                                                               : NULL;
 }
 
 bool capture_container_saves(const struct capture *capture, const char *path)
