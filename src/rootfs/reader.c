@@ -204,6 +204,7 @@ static int read_type(struct rootfs_reader *reader, struct rootfs_entry *entry, s
 
     if (r < 0 || (r > 0 && !S_ISSOCK(entry->mode)))
         return r;
+    entry->linked = !S_ISDIR(entry->mode) && find_mark(reader->entry, MARK_LINKED, text);
     if (S_ISDIR(entry->mode)) {
         entry->kind = ENTRY_DIRECTORY;
         entry->opaque = find_mark(reader->entry, MARK_OPAQUE, text) != NULL;
@@ -214,10 +215,8 @@ static int read_type(struct rootfs_reader *reader, struct rootfs_entry *entry, s
             return refuse_entry(error, reader, "a symbolic link with an invalid target");
     } else if (S_ISREG(entry->mode)) {
         entry->kind = ENTRY_FILE;
-        entry->linked = find_mark(reader->entry, MARK_LINKED, text) != NULL;
         return read_contents_number(reader, entry, error);
     } else {
-        entry->linked = S_ISFIFO(entry->mode) && find_mark(reader->entry, MARK_LINKED, text);
         return read_special(reader, entry, error);
     }
     return 0;

@@ -345,7 +345,7 @@ static int begin_described_entry(struct rootfs_writer *writer, int directory, co
 int rootfs_writer_add(struct rootfs_writer *writer, int directory, const char *name,
                       const char *path, const struct statx *st, bool opaque, struct error *error)
 {
-    bool keeps_links = S_ISREG(st->stx_mode) || S_ISFIFO(st->stx_mode);
+    bool keeps_links = !S_ISDIR(st->stx_mode) && !S_ISSOCK(st->stx_mode);
     struct file_group *group = keeps_links ? rootfs_writer_group(writer, st) : NULL;
     int r;
 

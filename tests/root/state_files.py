@@ -156,7 +156,9 @@ def special_shared_files(_):
     os.mknod("/dev/shm/whiteout", stat.S_IFCHR, 0)
     os.mkfifo("/dev/shm/fifo")
     os.link("/dev/shm/fifo", "/dev/shm/link")
-    return lambda: (os.stat("/dev/shm/whiteout").st_mode,
+    os.symlink("nothing", "/dev/shm/symbolic")
+    os.link("/dev/shm/symbolic", "/dev/shm/again", follow_symlinks=False)
+    return lambda: (os.stat("/dev/shm/whiteout").st_mode, os.lstat("/dev/shm/again").st_nlink,
                     os.path.samefile("/dev/shm/fifo", "/dev/shm/link"))
 
 
