@@ -133,6 +133,19 @@ static bool is_below_mount_point(const char *path, const char *point)
     return strncmp(path, point, length) == 0 && (path[length] == 0 || path[length] == '/');
 }
 
+/* The kernel lists mounts in the order of their creation. One that was prepared early and attached
+ * later comes before the one that it covers. */
+static bool is_covered_mount(const struct mount_table *table, const struct mount *mount)
+{
+    for (size_t i = 0; i < table->count; i++) {
+        const struct mount *other = &table->mounts[i];
+
+        if (other != mount && other->parent == mount->id && text_equal(other->point, mount->point))
+            return true;
+    }
+    return false;
+}
+
 const struct mount *mount_table_find_path(const struct mount_table *table, const char *path)
 {
     const struct mount *best = NULL;
@@ -140,9 +153,9 @@ const struct mount *mount_table_find_path(const struct mount_table *table, const
     for (size_t i = 0; i < table->count; i++) {
         const struct mount *mount = &table->mounts[i];
 
-        /* Of several mounts on one mount point, the later one covers the earlier ones. */
         if (is_below_mount_point(path, mount->point) &&
-            (!best || strlen(mount->point) >= strlen(best->point)))
+            (!best || strlen(mount->point) > strlen(best->point) ||
+             (text_equal(mount->point, best->point) && !is_covered_mount(table, mount))))
             best = mount;
     }
     return best;
