@@ -68,9 +68,35 @@ static int open_in_proc(int directory, const char *path, int flags, mode_t mode)
                : fd;
 }
 
+/* A program may have a file of its own open that its mode no longer lets it open, as git(1) has a
+ * new pack. The owner may change the mode, so this needs no other rights than the target's. */
+static int open_as_owner(int directory, const char *path, int flags, mode_t mode)
+{
+    int fd = names_open(directory, path, flags, mode), file, saved;
+    char link[32];
+    struct stat st;
+
+    if (fd >= 0 || errno != EACCES)
+        return fd;
+    file = names_open(directory, path, O_PATH | O_CLOEXEC | (flags & O_NOFOLLOW), 0);
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    saved = EACCES;
+    if (file >= 0 && fstat(file, &st) == 0 && S_ISREG(st.st_mode) &&
+        st.st_uid == (uid_t)syscall(SYS_setfsuid, -1) &&
+        syscall(SYS_fchmodat, AT_FDCWD, link, st.st_mode | S_IRUSR | S_IWUSR) == 0) {
+        fd = names_open(directory, path, flags, mode);
+        saved = errno;
+        (void)syscall(SYS_fchmodat, AT_FDCWD, link, st.st_mode);
+    }
+    if (file >= 0)
+        (void)close(file);
+    errno = saved;
+    return fd;
+}
+
 static int open_with_rights(int directory, const char *path, int flags, mode_t mode)
 {
-    return rights_open(names_open, RIGHTS_FILE, directory, path, flags, mode);
+    return rights_open(open_as_owner, RIGHTS_FILE, directory, path, flags, mode);
 }
 
 /* Opens what CRIU means by a path: in this order a file of its own /proc, its cache, a file in a
@@ -162,7 +188,10 @@ EXPORTED int access(const char *path, int mode)
     if (security_module_is_directory(path))
         return 0;
     (void)own_proc_resolve(&directory, &path);
-    return (int)syscall(SYS_faccessat, directory, path, mode);
+    if (syscall(SYS_faccessat, directory, path, mode) == 0)
+        return 0;
+    /* That call checks the real user, root, who may lack the rights of the target's user. */
+    return errno == EACCES ? (int)syscall(SYS_faccessat2, directory, path, mode, AT_EACCESS) : -1;
 }
 
 EXPORTED ssize_t read(int fd, void *data, size_t size)
