@@ -6,10 +6,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/major.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "basic/array.h"
@@ -50,6 +52,9 @@ struct open_files {
     size_t socket_count;
     struct descriptor *terminals; /* each terminal once; `target` is NULL */
     size_t terminal_count;
+    /* /dev/tty, which stands for the controlling terminal of each process that has it open */
+    struct descriptor controlling;
+    dev_t controlled;                /* that terminal; 0: they have different ones */
     bool masters[TERMINALS_MAXIMUM]; /* terminals whose master is open in the tree */
 };
 
@@ -105,10 +110,17 @@ static void note_terminal_master(struct open_files *files, pid_t pid, int fd)
     }
 }
 
-static int add_terminal(struct open_files *files, pid_t pid, const struct descriptor *descriptor,
-                        struct error *error)
+static int add_terminal(struct open_files *files, const struct process *process,
+                        const struct descriptor *descriptor, struct error *error)
 {
-    note_terminal_master(files, pid, descriptor->fd);
+    note_terminal_master(files, process->pid, descriptor->fd);
+    if (descriptor->device_number == makedev(TTYAUX_MAJOR, 0)) {
+        bool same = !files->controlling.device_number || files->controlled == process->terminal;
+
+        files->controlled = same ? process->terminal : 0;
+        files->controlling = *descriptor;
+        files->controlling.target = NULL;
+    }
     /* The name of a pseudo terminal is deleted when its master is closed. CRIU restores such a
      * terminal as a closed one. */
     if (pseudo_terminal_number(descriptor->device_number) < 0 || descriptor->deleted)
@@ -124,14 +136,14 @@ static int add_terminal(struct open_files *files, pid_t pid, const struct descri
     return 0;
 }
 
-static int add_descriptor(struct open_files *files, pid_t pid, const struct descriptor *descriptor,
-                          struct error *error)
+static int add_descriptor(struct open_files *files, const struct process *process,
+                          const struct descriptor *descriptor, struct error *error)
 {
     switch (descriptor->kind) {
     case DESCRIPTOR_PIPE:
         return add_pipe(files, descriptor, error);
     case DESCRIPTOR_TERMINAL:
-        return add_terminal(files, pid, descriptor, error);
+        return add_terminal(files, process, descriptor, error);
     case DESCRIPTOR_SOCKET:
         if (ARRAY_GROW(files->sockets, files->socket_count) < 0)
             return too_many_open_files(error);
@@ -162,7 +174,7 @@ static int add_descriptors(const struct capture_source *source, size_t index,
         return r;
     }
     for (size_t i = 0; r == 0 && i < table.count; i++)
-        r = add_descriptor(files, process->pid, &table.descriptors[i], error);
+        r = add_descriptor(files, process, &table.descriptors[i], error);
     return r;
 }
 
@@ -247,7 +259,6 @@ static int add_external(struct connections *connections, struct external_file fi
                          "The processes have too many pipes or terminals of other programs open");
     if (ARRAY_GROW(connections->files, connections->file_count) < 0)
         return too_many_open_files(error);
-    file.stdio = -1;
     file.key = STEAL_PTR(key);
     file.dump_key = STEAL_PTR(dump_key);
     connections->files[connections->file_count++] = file;
@@ -269,7 +280,8 @@ static int find_external_files(const struct open_files *files, struct connection
     for (size_t i = 0; r == 0 && i < files->pipe_count; i++) {
         if (leads_outside(&files->pipes[i]))
             r = add_external(connections,
-                             (struct external_file){.key = pipe_key(files->pipes[i].inode),
+                             (struct external_file){.stdio = -1,
+                                                    .key = pipe_key(files->pipes[i].inode),
                                                     .writes = files->pipes[i].writes},
                              error);
     }
@@ -278,7 +290,8 @@ static int find_external_files(const struct open_files *files, struct connection
 
         if (number >= TERMINALS_MAXIMUM || !files->masters[number])
             r = add_external(connections,
-                             (struct external_file){.key = terminal_key(&files->terminals[i]),
+                             (struct external_file){.stdio = -1,
+                                                    .key = terminal_key(&files->terminals[i]),
                                                     .terminal = true,
                                                     .writes = true},
                              error);
@@ -312,6 +325,27 @@ static void find_stdio(pid_t root, struct connections *connections)
                 connections->files[k].stdio = table.descriptors[i].fd;
         }
     }
+}
+
+/* An interactive dash(1) keeps /dev/tty open. CRIU can save that only beside a terminal of the
+ * tree. But it can replace all such descriptors, if they stand for the same external terminal. */
+static int add_controlling_terminal(const struct open_files *files, struct connections *connections,
+                                    struct error *error)
+{
+    for (size_t i = 0; files->controlling.device_number && i < files->terminal_count; i++) {
+        CLEANUP(free_ptr) char *key = terminal_key(&files->terminals[i]);
+
+        for (size_t k = 0; k < connections->file_count; k++) {
+            struct external_file file = connections->files[k];
+
+            if (files->terminals[i].device_number != files->controlled || file.stdio < 0 ||
+                !text_equal(file.key, key))
+                continue;
+            file.key = terminal_key(&files->controlling);
+            return add_external(connections, file, error);
+        }
+    }
+    return 0;
 }
 
 static bool has_socket(const struct open_files *files, uint64_t inode)
@@ -396,7 +430,8 @@ static int find_socket_connections(pid_t root, const struct open_files *files,
             is_output_socket(files, entry, socket_table_find(&table, entry->peer)))
             r = add_external(
                 connections,
-                (struct external_file){.key = socket_key(inode),
+                (struct external_file){.stdio = -1,
+                                       .key = socket_key(inode),
                                        .dump_key = text_format("unix[%" PRIu64 "]", inode),
                                        .writes = true},
                 error);
@@ -420,11 +455,14 @@ int connections_read(const struct capture_source *source, struct connections *re
         r = find_shared_pipes(source, &files, error);
     if (r == 0)
         r = find_external_files(&files, &connections, error);
+    if (r == 0) {
+        find_stdio(source->root, &connections);
+        r = add_controlling_terminal(&files, &connections, error);
+    }
     if (r < 0) {
         connections_done(&connections);
         return r;
     }
-    find_stdio(source->root, &connections);
     *ret_connections = connections;
     return 0;
 }

@@ -2,7 +2,9 @@
 #include "criu/images/terminals.h"
 
 #include <errno.h>
+#include <linux/major.h>
 #include <stdbool.h>
+#include <sys/sysmacros.h>
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
@@ -37,8 +39,15 @@ static int copy_terminal(int directory, const uint8_t *message, size_t length, s
 
     if (r == 0 && terminal->type == TERMINAL_EXTERNAL && terminal->session != 0)
         r = has_leader(directory, terminal->session) == 0;
-    if (r > 0) {
+    if (r > 0)
         terminal->session = terminal->group = 0;
+    /* CRIU would give the new terminal to the owner of /dev/tty, which is root. */
+    if (r >= 0 && terminal->type == TERMINAL_EXTERNAL &&
+        terminal->device == makedev(TTYAUX_MAJOR, 0)) {
+        terminal->has_owner = false;
+        r = 1;
+    }
+    if (r > 0) {
         changed = allocate(criu__terminal__get_packed_size(terminal));
         length = criu__terminal__pack(terminal, changed);
     }
