@@ -151,6 +151,9 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
                         "descriptor %d is the namespace %s, which no process of the "
                         "tree is in",
                         descriptor->fd, descriptor->target);
+        else if (inspection->request->contained)
+            finding_add(inspection, "namespace-open", PREFLIGHT_REFUSE, inspected->process, NULL,
+                        "descriptor %d is the namespace %s", descriptor->fd, descriptor->target);
         break;
     default:
         break;
