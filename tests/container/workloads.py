@@ -20,6 +20,7 @@ sys.path += [str(TESTS / "root"), str(TESTS)]
 import bed  # noqa: E402
 import cases_advisories  # noqa: E402
 import cases_authority  # noqa: E402
+import cases_everyday  # noqa: E402
 import cases_files  # noqa: E402
 import cases_groups  # noqa: E402
 import cases_inside  # noqa: E402
@@ -52,6 +53,7 @@ def all_cases(settings):
                              check=True, timeout=30).stdout
     kinds = {line.split("\t")[0]: line.split("\t")[1] for line in listing.splitlines()}
     cases = [*cases_servers.cases(), *cases_shapes.cases(kinds), *cases_matrix.cases(),
+             *cases_everyday.cases(),
              *cases_advisories.cases(), *cases_authority.cases(), *cases_files.cases(),
              *cases_groups.cases(), *cases_inside.cases(), *cases_neighbours.cases(),
              *cases_rehearsal.cases(), *cases_target.cases()]

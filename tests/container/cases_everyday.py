@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What common programs do in a container, also as a user without capabilities."""
+from cases_shapes import COUNTER, start, there_and_back, usual
+
+from harness import contains
+
+SLEEP = ["sleep", "1000000"]
+COUNT = """
+import signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+print('ready', flush=True)
+for number in range(1, 100):
+    signal.sigwait([signal.SIGUSR1])
+    check()
+    print('ok', number, flush=True)
+"""
+KEPT = {
+    "a file whose mode forbids what it is open for": """
+fd = os.open('/tmp/pack', os.O_CREAT | os.O_RDWR, 0o444)
+def check(): assert os.write(fd, b'x') and os.fstat(fd).st_mode & 0o777 == 0o444""",
+    "a socket without a name in a private directory": """
+os.mkdir('/tmp/d', 0o700)
+server = socket.create_server('/tmp/d/s', family=socket.AF_UNIX)
+os.unlink('/tmp/d/s')
+check = server.getsockname"""}
+REFUSED = {"file-in-dev": "os.open('/dev/state', os.O_CREAT)",
+           "namespace-open": "os.open('/proc/self/ns/net', os.O_RDONLY)"}
+
+
+def python(text):
+    return ["python3", "-c", f"import os, socket\ncheck = int\n{text}\n{COUNT}"]
+
+
+def test_kept(case, text):
+    there_and_back(case, usual(case), "python", python(text), SLEEP, user="1000:1000",
+                   drop=["CAP_DAC_OVERRIDE", "CAP_FOWNER"])
+
+
+def test_refused(case, code):
+    source, counting = start(case, usual(case), "python", python(REFUSED[code]))
+    case.product.refused(code, "checkpoint", "--pid", source.pid, "--id", "one")
+    counting.expect_count(1)
+
+
+def test_link_in_dev(case):
+    source, _ = start(case, usual(case), "python", python("os.symlink('a', '/dev/mine')"))
+    done = case.product.call("checkpoint", "--pid", source.pid, "--id", "one")
+    contains(done.errors, "/dev/mine [file-in-dev]")
+
+
+def test_controlling_terminal(case):
+    """As an interactive sh has it open. The answers are written there."""
+    command = [*COUNTER[:-1], f"exec >/dev/tty; {COUNTER[-1]}"]
+    there_and_back(case, usual(case), "busybox", command, SLEEP, terminal=True, user="1000:1000")
+
+
+def test_deleted_name_in_a_restored_tmpfs(case):
+    """The restored tmpfs covers that of the target, and the kernel lists it first."""
+    text = "os.open('/t/a', os.O_CREAT); os.link('/t/a', '/t/b'); os.unlink('/t/a')"
+    target, copy = there_and_back(case, usual(case), "python", python(text), SLEEP, tmpfs=["/t"])
+    case.checkpoint(target, "two", "--leave-running")
+    copy.expect_count(5)
+
+
+def cases():
+    for name, text in KEPT.items():
+        yield f"everyday: {name}", test_kept, text
+    for code in REFUSED:
+        yield f"everyday: {code}", test_refused, code
+    yield "everyday: a link in /dev", test_link_in_dev
+    yield "everyday: /dev/tty is open", test_controlling_terminal
+    yield "everyday: a deleted name in a restored tmpfs", test_deleted_name_in_a_restored_tmpfs
