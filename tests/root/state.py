@@ -248,6 +248,7 @@ ROWS = [
     ("full_terminal", kept_after_failure),
     ("full_terminal", reported, "unread-lost"),
     ("full_terminal", lost),
+    ("terminal_for_reading", kept),
     ("closed_terminal", reported, "unread-lost"),
     ("proc_file_by_thread_id", refused, "proc-file"),
     ("proc_file_of_thread", refused, "proc-file"),

@@ -46,6 +46,16 @@ def terminal_data(_):
     return empty_and_fill
 
 
+def terminal_for_reading(_):
+    """The only descriptor of the slave is open for reading."""
+    master, first = os.openpty()
+    KEPT.append(os.open(os.ttyname(first), os.O_RDONLY | os.O_NOCTTY))
+    os.write(first, b"output")
+    os.close(first)
+    assert select.select([master], [], [], 5)[0]
+    return lambda: select.select([master], [], [], 5)[0] and fcntl.ioctl(master, termios.FIONREAD, bytes(4))
+
+
 def full_terminal(_):
     """More output than can be put back. The source keeps all of it."""
     master, slave = os.openpty()

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -10,6 +11,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "criu/inside/descriptors.h"
 #include "criu/inside/inside.h"
 #include "proc/terminal-queue.h"
 
@@ -150,6 +152,24 @@ static void copy_terminal_input(struct terminal_data *data)
     (void)tcsetattr(data->fd, TCSANOW, &settings);
 }
 
+/* CRIU writes to the descriptor that it restores, which may be open only for reading. */
+static ssize_t restore_terminal_data(int fd, enum terminal_end end, const char *bytes,
+                                     size_t length)
+{
+    char link[32];
+    ssize_t n;
+
+    if (end == TERMINAL_MASTER || (fcntl(fd, F_GETFL) & O_ACCMODE) != O_RDONLY)
+        return write_unprocessed(fd, end, bytes, length);
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    fd = raw_open(AT_FDCWD, link, O_WRONLY | O_NOCTTY | O_CLOEXEC, 0);
+    if (fd < 0)
+        return -1;
+    n = write_unprocessed(fd, end, bytes, length);
+    (void)close(fd);
+    return n;
+}
+
 bool terminals_replace_read(int fd, void *buffer, size_t size, ssize_t *ret)
 {
     struct terminal_data data = {.fd = fd, .bytes = buffer};
@@ -179,6 +199,7 @@ bool terminals_replace_write(int fd, const void *data, size_t size, ssize_t *ret
     if (end == TERMINAL_NONE)
         return false;
     /* A source has its data back already. */
-    *ret = getenv(INSIDE_SAVES_VARIABLE) ? (ssize_t)size : write_unprocessed(fd, end, data, size);
+    *ret =
+        getenv(INSIDE_SAVES_VARIABLE) ? (ssize_t)size : restore_terminal_data(fd, end, data, size);
     return true;
 }
