@@ -47,7 +47,7 @@ struct device_save {
     struct bulk_sink *sink;
     struct stasis_cu_uuid gpu_uuids[VAULT_GPUS];
     size_t gpu_count;
-    const uint64_t *buffer_sizes; /* for each of them; NULL: none */
+    const uint64_t *buffer_sizes; /* for each of them, valid in the leaf only; NULL: none */
     int near, far;                /* sockets: vaults go to the leaf */
     struct helper *helper;
     struct saved_process processes[DEVICE_SAVE_PROCESSES];
