@@ -338,7 +338,7 @@ static int add_controlling_terminal(const struct open_files *files, struct conne
         for (size_t k = 0; k < connections->file_count; k++) {
             struct external_file file = connections->files[k];
 
-            if (files->terminals[i].device_number != files->controlled || file.stdio < 0 ||
+            if (files->terminals[i].device_number != files->controlled ||
                 !text_equal(file.key, key))
                 continue;
             file.key = terminal_key(&files->controlling);
