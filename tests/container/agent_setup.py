@@ -23,7 +23,7 @@ class AgentSetup:
     def __init__(self, here):
         self.containerd = here.containerd("1.7", "runc", node=here.node("one"))
         self.pod = self.containerd.cri.run_pod("web")
-        self.store = here.directory / "store"
+        self.store = here.directory / "store-of-agent"
         self.address = f"127.0.0.1:{free_port()}"
         text = SETTINGS.read_text(encoding="utf-8")
         for old, new in (("127.0.0.1:8411", self.address), ("/var/lib/stasis", str(self.store)),
