@@ -62,7 +62,7 @@ static const struct option_definition checkpoint_options[] = {
     {.name = "gpu-buffer",
      .value = "BYTES",
      .type = VALUE_BYTES,
-     .help = "Use this much free memory on each GPU, so that the workload continues sooner",
+     .help = "Use this much free memory of each GPU to let the workload continue sooner",
      .more = "For --leave-running and the path direct. As much device memory as fits is copied "
              "within the GPU, and written to the snapshot while the workload runs again. No "
              "program can allocate the memory of the buffer until the checkpoint ends.",
