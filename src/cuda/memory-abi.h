@@ -19,7 +19,6 @@ enum {
     STASIS_CU_MEM_HANDLE_TYPE_FABRIC = 8,
     STASIS_CU_MEM_LOCATION_TYPE_DEVICE = 1,
     STASIS_CU_MEM_ACCESS_READWRITE = 3,
-    STASIS_CU_LIMIT_STACK_SIZE = 0,
     STASIS_CU_STREAM_NON_BLOCKING = 1,
     STASIS_CU_EVENT_BLOCKING_SYNC = 1,
     STASIS_CU_EVENT_DISABLE_TIMING = 2,
@@ -71,8 +70,6 @@ typedef stasis_cu_result stasis_cu_ctx_set_current(stasis_cu_context context);
 typedef stasis_cu_result stasis_cu_ctx_get_device(stasis_cu_device *device);
 typedef stasis_cu_result stasis_cu_ctx_synchronize(void);
 typedef stasis_cu_result stasis_cu_ctx_enable_peer_access(stasis_cu_context peer, unsigned flags);
-typedef stasis_cu_result stasis_cu_ctx_get_limit(size_t *value, int limit);
-typedef stasis_cu_result stasis_cu_ctx_set_limit(int limit, size_t value);
 typedef stasis_cu_result stasis_cu_ctx_destroy(stasis_cu_context context);
 typedef stasis_cu_result stasis_cu_primary_context_retain(stasis_cu_context *context,
                                                           stasis_cu_device device);

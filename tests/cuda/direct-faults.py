@@ -16,7 +16,7 @@ import subprocess
 import time
 
 import pytest
-from preloaded import never_pauses, odd, on_two_gpus, report_gpus, saved_twice, stopped, taking_part
+from preloaded import never_pauses, on_two_gpus, report_gpus, stopped, taking_part
 from support import status_field
 
 from harness import Failure, alive, check, tree, wait_until
@@ -276,23 +276,6 @@ def test_memory_that_returns_at_the_second_attempt(setup):
     check(done.code == "gpu-memory-failed", str(done))
     source.settled()
     source.verify_sums()
-
-
-def test_stacks_that_do_not_fit_for_a_while(setup):
-    # The program waits for them. Stacks that can't be freed don't prevent a checkpoint.
-    source = odd(setup, "quiet")
-    running = source.start("checkpoint", source.name, "--leave-running",
-                           fault="capture-device-memory-read:stop")
-    wait_until(lambda: stopped(running.pid), "the end of the copy")
-    setup.machine("fail limit 2")
-    os.kill(running.pid, signal.SIGCONT)
-    done = source.end(running)
-    setup.machine()
-    check(done.status != 0 and "cuCtxSetLimit" in done.errors, str(done))
-    source.settled()
-    source.verify()
-    setup.machine("fail limit 999")
-    saved_twice(source)
 
 
 @pytest.mark.parametrize("victim", ["snapshotctl", "copier"])

@@ -47,7 +47,6 @@
 enum {
     PIECES_MAX = 4096,
     THREADS = 64,
-    STACK_BYTES = 2048,
     CHILD_TIMEOUT = 60,
     LOOK = 4096,
     SWAPS = 500,
@@ -110,11 +109,7 @@ static void check(void)
     static unsigned checks;
     static uint64_t before;
     uint64_t now = __atomic_load_n(&turns, __ATOMIC_SEQ_CST);
-    size_t stack;
 
-    must(cuCtxGetLimit(&stack, 0));
-    if (stack != STACK_BYTES)
-        fail("the stack of a GPU thread has %zu bytes", stack);
     for (int i = 0; i < count; i++)
         piece_check(i);
     if (strcmp(habit, "opens") == 0)
@@ -530,7 +525,6 @@ int main(int argc, char **argv)
     must(cuDeviceGet(&device, 0));
     must(cuDevicePrimaryCtxRetain(&context, device));
     must(cuCtxSetCurrent(context));
-    must(cuCtxSetLimit(0, STACK_BYTES));
     for (int i = 0; i < count; i++)
         piece_make(i, (uint32_t)(i + 1) * 0x01010101);
     if (strcmp(habit, "swaps") == 0)

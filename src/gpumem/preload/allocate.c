@@ -13,7 +13,7 @@ static bool some_freed;
 /* for each device a mask of those that may use its memory */
 static uint64_t peers[MEMORY_DEVICES_MAXIMUM];
 
-bool allocate_captures_running(void)
+static bool allocate_captures_running(void)
 {
     return __atomic_load_n(&captures, __ATOMIC_ACQUIRE) > 0;
 }

@@ -34,9 +34,6 @@ stasis_cu_result allocate_await_work(stasis_cu_context context);
  * some now. Call it without the memory lock. */
 bool allocate_await_freed(void);
 
-/* Whether a stream is being captured into a graph. */
-bool allocate_captures_running(void);
-
 /* Whether any memory is mapped that this library knows. */
 bool allocate_has_any(void);
 

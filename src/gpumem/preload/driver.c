@@ -23,8 +23,6 @@ static const struct {
     {"cuCtxGetDevice", offsetof(struct driver, ctx_get_device), false},
     {"cuCtxSynchronize", offsetof(struct driver, ctx_synchronize), false},
     {"cuCtxEnablePeerAccess", offsetof(struct driver, ctx_enable_peer_access), true},
-    {"cuCtxGetLimit", offsetof(struct driver, ctx_get_limit), true},
-    {"cuCtxSetLimit", offsetof(struct driver, ctx_set_limit), true},
     {"cuCtxDestroy_v2", offsetof(struct driver, ctx_destroy), true},
     {"cuDevicePrimaryCtxRetain", offsetof(struct driver, primary_context_retain), true},
     {"cuDevicePrimaryCtxGetState", offsetof(struct driver, primary_context_get_state), true},

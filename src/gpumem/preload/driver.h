@@ -17,8 +17,6 @@ struct driver {
     stasis_cu_ctx_get_device *ctx_get_device;
     stasis_cu_ctx_synchronize *ctx_synchronize;
     stasis_cu_ctx_enable_peer_access *ctx_enable_peer_access;
-    stasis_cu_ctx_get_limit *ctx_get_limit;
-    stasis_cu_ctx_set_limit *ctx_set_limit;
     stasis_cu_ctx_destroy *ctx_destroy;
     stasis_cu_primary_context_retain *primary_context_retain; /* these may be NULL */
     stasis_cu_primary_context_get_state *primary_context_get_state;

@@ -9,7 +9,6 @@
 #include "gpumem/preload/descriptors.h"
 #include "gpumem/preload/driver.h"
 #include "gpumem/preload/groups.h"
-#include "gpumem/preload/stacks.h"
 #include "gpumem/vault.h"
 
 /* Large, but pages that are not used need no memory. */
@@ -360,8 +359,6 @@ int memory_hand_over(int *ret_vault, struct gpumem_reply *reply)
     }
     descriptors_hide();
     release_all_objects();
-    /* After all steps that can fail, because only memory_take_back() restores the stacks. */
-    stacks_free();
     *ret_vault = vault;
     return 0;
 }
@@ -419,15 +416,13 @@ static int import_all(int vault, struct gpumem_reply *reply)
 
 int memory_take_back(int vault, struct gpumem_reply *reply)
 {
-    stasis_cu_result result = stacks_restore();
     int r;
 
-    if (result != STASIS_CU_SUCCESS)
-        return report_driver_error(reply, "cuCtxSetLimit", result);
     set_any_context();
     r = import_all(vault, reply);
     for (size_t i = 0; r == 0 && i < mapping_count; i++) {
-        result = map_object(&mappings[i]);
+        stasis_cu_result result = map_object(&mappings[i]);
+
         if (result == STASIS_CU_SUCCESS)
             continue;
         while (i-- > 0)

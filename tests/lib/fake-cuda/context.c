@@ -14,7 +14,6 @@ enum { STACK_MAX = 32 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static unsigned retained[FAKE_GPUS_MAX];
-static size_t thread_stack_bytes[FAKE_GPUS_MAX]; /* CU_LIMIT_STACK_SIZE, the only limit here */
 static bool peers[FAKE_GPUS_MAX][FAKE_GPUS_MAX];
 /* Devices of the thread's contexts, the current one last; -1: none. */
 static _Thread_local int stack[STACK_MAX];
@@ -75,8 +74,7 @@ int cuDevicePrimaryCtxRetain(void **context, int device)
         result = STASIS_CU_ERROR_OUT_OF_MEMORY;
     if (result == STASIS_CU_SUCCESS) {
         (void)pthread_mutex_lock(&mutex);
-        if (retained[device]++ == 0)
-            thread_stack_bytes[device] = 1024;
+        retained[device]++;
         (void)pthread_mutex_unlock(&mutex);
         *context = fake_context_of(device);
     }
@@ -242,28 +240,6 @@ int cuCtxSynchronize(void)
         result = fake_context_lost() ? CU_ILLEGAL_ADDRESS : STASIS_CU_SUCCESS;
     }
     return fake_call_end(result);
-}
-
-int cuCtxGetLimit(size_t *value, int limit)
-{
-    int device, result = fake_context_begin(&device);
-
-    if (result == STASIS_CU_SUCCESS && limit != 0)
-        result = STASIS_CU_ERROR_INVALID_VALUE;
-    if (result == STASIS_CU_SUCCESS)
-        *value = thread_stack_bytes[device];
-    return fake_call_end(result);
-}
-
-int cuCtxSetLimit(int limit, size_t value)
-{
-    int result = limit == 0 ? cuCtxSynchronize() : STASIS_CU_ERROR_INVALID_VALUE;
-
-    if (result == STASIS_CU_SUCCESS)
-        result = fake_rules_obey("limit", getpid(), NULL);
-    if (result == STASIS_CU_SUCCESS)
-        thread_stack_bytes[fake_current_device()] = value;
-    return result;
 }
 
 /* --- kernels and the memory of other devices --- */

@@ -131,8 +131,6 @@ int cuCtxPushCurrent_v2(void *context);
 int cuCtxPopCurrent_v2(void **context);
 int cuCtxGetDevice(int *device);
 int cuCtxSynchronize(void);
-int cuCtxGetLimit(size_t *value, int limit);
-int cuCtxSetLimit(int limit, size_t value);
 int cuDeviceCanAccessPeer(int *possible, int device, int peer);
 int cuCtxEnablePeerAccess(void *peer_context, unsigned flags);
 int cuCtxDisablePeerAccess(void *peer_context);

@@ -15,7 +15,7 @@
  *                                     restore of another process does not get it
  *     apart UUID UUID                 these two GPUs can't access each other's memory
  *     fail CALL RESULT [failed]       lock, checkpoint, restore, complete, unlock, state, tid, init
- *                                     answer so; context: when one is made; limit: cuCtxSetLimit;
+ *                                     answer so; context: when one is made;
  *                                     with "failed" the process is left in the state failed; and
  *                                     alloc, reserve, create, map, access, export, import of
  *                                     device memory;

@@ -49,8 +49,6 @@ static const struct entry entries[] = {
     {SINCE(4000, cuCtxPushCurrent, cuCtxPushCurrent_v2)},
     {SINCE(4000, cuCtxPopCurrent, cuCtxPopCurrent_v2)},
     {SINCE(2000, cuCtxGetDevice, cuCtxGetDevice)},
-    {SINCE(3010, cuCtxGetLimit, cuCtxGetLimit)},
-    {SINCE(3010, cuCtxSetLimit, cuCtxSetLimit)},
     {SINCE(2000, cuCtxSynchronize, cuCtxSynchronize)},
     {SINCE(4000, cuDeviceCanAccessPeer, cuDeviceCanAccessPeer)},
     {SINCE(4000, cuCtxEnablePeerAccess, cuCtxEnablePeerAccess)},
