@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Device memory of the worker, to which it moves data before it writes them to the snapshot. A copy
- * within a GPU is about fifty times as fast as the bus, so a source that continues does not have to
+ * within a GPU is much faster than the bus, so a source that continues does not have to
  * wait for these data. For leaf processes only.
  */
 #pragma once
