@@ -10,8 +10,10 @@
 #include <termios.h>
 #include <unistd.h>
 
-/* Documentation/admin-guide/devices.txt */
-enum { MASTER_MAJOR = 5, MASTER_MINOR = 2, SLAVE_MAJOR = 136 };
+#include "proc/terminals.h"
+
+/* /dev/ptmx, see Documentation/admin-guide/devices.txt */
+enum { PTMX_MINOR = 2 };
 
 enum terminal_end terminal_find_end(int fd)
 {
@@ -19,9 +21,9 @@ enum terminal_end terminal_find_end(int fd)
 
     if (fstat(fd, &st) < 0 || !S_ISCHR(st.st_mode))
         return TERMINAL_NONE;
-    if (st.st_rdev == makedev(MASTER_MAJOR, MASTER_MINOR))
+    if (st.st_rdev == makedev(TTYAUX_MAJOR, PTMX_MINOR))
         return TERMINAL_MASTER;
-    return major(st.st_rdev) == SLAVE_MAJOR ? TERMINAL_SLAVE : TERMINAL_NONE;
+    return pseudo_terminal_number(st.st_rdev) >= 0 ? TERMINAL_SLAVE : TERMINAL_NONE;
 }
 
 int terminal_open_slave(int master)
