@@ -45,7 +45,7 @@ static bool is_option(const char *argument)
     return argument && argument[0] == '-' && argument[1] != '\0' && !strpbrk(argument, "= ");
 }
 
-/* A part of an argument; `length` is 0 if there is none. */
+/* A part of an argument. An absent part has the `length` 0. */
 struct secret_span {
     const char *start;
     size_t length;

@@ -147,7 +147,7 @@ json_t *file_identities_read(const struct file_identities_request *request)
     return list;
 }
 
-/* Describes the file that has the name of `saved` now. NULL: there is none. */
+/* Describes the file that now has the name of `saved`. Returns NULL if no such file exists. */
 static json_t *read_current_identity(const json_t *saved, int root, struct digest_budget *budget)
 {
     CLEANUP(free_ptr) char *path = json_read_name(json_object_get(saved, "path"));

@@ -17,8 +17,8 @@ struct candidate {
     size_t process; /* index into the array of processes */
     uint64_t start, end;
     bool writable;
-    bool
-        shared; /* it overlaps a mapping of another process: they may share pages since a fork(2) */
+    /* It overlaps a mapping of another process: they may share pages since a fork(2). */
+    bool shared;
 };
 
 /* Any mapping of shared anonymous memory, of a memfd or of a segment of System V. */
