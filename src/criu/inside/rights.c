@@ -64,14 +64,14 @@ static void set_capabilities(void)
     exit_on_failure(syscall(SYS_capset, &header, rights.capabilities));
 }
 
-/* Limits the effective capabilities to the target's, until restore_capabilities(). */
-static void set_target_capabilities(void)
+/* Limits the effective capabilities to the target's and `more`, until restore_capabilities(). */
+static void set_target_capabilities(uint64_t more)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[2] = {rights.capabilities[0], rights.capabilities[1]};
 
-    data[0].effective &= (uint32_t)rights.target;
-    data[1].effective &= (uint32_t)(rights.target >> 32);
+    data[0].effective &= (uint32_t)(rights.target | more);
+    data[1].effective &= (uint32_t)((rights.target | more) >> 32);
     exit_on_failure(syscall(SYS_capset, &header, data));
 }
 
@@ -227,6 +227,23 @@ static void restore_capabilities(void)
     errno = saved;
 }
 
+/* Monitors read these files of other processes. They can't be opened without CAP_SYS_PTRACE while
+ * those still have CRIU's capabilities. They show no contents of memory, and can't be written. */
+static bool is_list_of_mappings(const char *path)
+{
+    static const char *const names[] = {"/maps", "/numa_maps", "/smaps", "/smaps_rollup"};
+
+    if (strncmp(path, "proc/", strlen("proc/")) != 0)
+        return false;
+    path += strlen("proc/");
+    path += strspn(path, "0123456789");
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcmp(path, names[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
 int rights_open(rights_opener *opener, enum rights_path kind, int directory, const char *path,
                 int flags, mode_t mode)
 {
@@ -238,8 +255,12 @@ int rights_open(rights_opener *opener, enum rights_path kind, int directory, con
     else
         own = begin_own(directory, path);
     as_target = rights.reduced && !own && kind == RIGHTS_FILE && strncmp(path, "/proc/", 6) != 0;
-    if (as_target)
-        set_target_capabilities();
+    if (as_target && is_list_of_mappings(path)) {
+        set_target_capabilities(BIT(CAP_SYS_PTRACE));
+        flags |= O_NOFOLLOW; /* or it could lead to the memory itself */
+    } else if (as_target) {
+        set_target_capabilities(0);
+    }
     fd = opener(directory, path, flags, mode);
     if (own)
         become_target_user();
@@ -299,7 +320,7 @@ long rights_call(long number, int fd, uintptr_t first, uintptr_t second)
 
     if (!rights.reduced)
         return syscall(number, fd, first, second);
-    set_target_capabilities();
+    set_target_capabilities(0);
     r = syscall(number, fd, first, second);
     restore_capabilities();
     return r;
