@@ -18,6 +18,7 @@
 #include "proc/descriptors.h"
 #include "proc/maps.h"
 #include "proc/process.h"
+#include "proc/restricted-files.h"
 #include "workload/supervisor.h"
 
 /* Returns whether a file is saved in another way, with the tree's own /dev/shm or with the
@@ -134,16 +135,38 @@ static void read_file_identities(struct capture *capture, int root, const struct
         capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
 }
 
+static int check_restricted_files(const struct process_tree *tree, struct error *error)
+{
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < tree->count; i++) {
+        struct descriptor_table table = DESCRIPTOR_TABLE_INIT;
+
+        (void)descriptor_table_read(tree->processes[i].pid, &table, NULL);
+        for (size_t j = 0; r == 0 && j < table.count; j++) {
+            if (proc_file_is_restricted(&table.descriptors[j], &tree->processes[i],
+                                        &tree->processes[0]))
+                r = error_set(error, "proc-file-restricted", 0, "Process %d has %s open",
+                              (int)tree->processes[i].pid, table.descriptors[j].target);
+        }
+        descriptor_table_done(&table);
+    }
+    return r;
+}
+
 /* CRIU opens files before it creates threads. Programs mostly have such files open only for a
  * moment, so preflight may have missed them. */
-static int check_proc_files(const struct process_tree *tree, const struct criu_file *files,
+static int check_proc_files(const struct capture_source *source, const struct criu_file *files,
                             size_t count, struct error *error)
 {
+    bool restricted = false;
+
     for (size_t i = 0; i < count; i++) {
-        if (process_tree_has_inner_file(tree, files[i].name))
+        if (process_tree_has_inner_file(&source->tree, files[i].name))
             return error_set(error, "proc-file", 0, "A process has %s open", files[i].name);
+        restricted |= source->container && proc_file_may_be_restricted(files[i].name);
     }
-    return 0;
+    return restricted ? check_restricted_files(&source->tree, error) : 0;
 }
 
 int capture_save_files(struct capture *capture, struct error *error)
@@ -183,7 +206,7 @@ int capture_save_files(struct capture *capture, struct error *error)
     if (r != 0)
         return r;
     request.files = files;
-    r = check_proc_files(&source->tree, files, request.count, error);
+    r = check_proc_files(source, files, request.count, error);
     /* Files of a container are restored with it. Only those on its volumes are compared. */
     if (r == 0 && source->container) {
         capture_container_find_used_mounts(source->container, files, request.count);

@@ -14,6 +14,10 @@ for number in range(1, 100):
     check()
     print('ok', number, flush=True)
 """
+CHILD = """
+import time
+child = os.fork() or time.sleep(1e6)
+"""
 KEPT = {
     "a file whose mode forbids what it is open for": """
 fd = os.open('/tmp/pack', os.O_CREAT | os.O_RDWR, 0o444)
@@ -22,9 +26,25 @@ def check(): assert os.write(fd, b'x') and os.fstat(fd).st_mode & 0o777 == 0o444
 os.mkdir('/tmp/d', 0o700)
 server = socket.create_server('/tmp/d/s', family=socket.AF_UNIX)
 os.unlink('/tmp/d/s')
-check = server.getsockname"""}
-REFUSED = {"file-in-dev": "os.open('/dev/state', os.O_CREAT)",
-           "namespace-open": "os.open('/proc/self/ns/net', os.O_RDONLY)"}
+check = server.getsockname""",
+    "a masked file and standard devices": """
+for name in ('/proc/timer_list', '/proc/keys', '/dev/urandom', '/dev'): os.open(name, os.O_RDONLY)""",
+    "the mappings of a child, and its own memory": CHILD + """
+files = [os.open(f'/proc/{name}', os.O_RDONLY) for name in (f'{child}/smaps', 'self/environ')]
+def check(): assert os.pread(files[0], 100, 0)"""}
+REFUSED = {
+    "a file in /dev": ("file-in-dev", "os.open('/dev/state', os.O_CREAT)"),
+    "a directory in /dev": ("file-in-dev", "os.mkdir('/dev/d'); os.chdir('/dev/d')"),
+    "a device in /dev": (
+        "file-in-dev", "os.mknod('/dev/z', 0o20666, os.makedev(1, 5)); os.open('/dev/z', 0)"),
+    "a mapped file in /dev": ("file-in-dev", """
+import ctypes
+fd = os.open('/dev/m', os.O_CREAT | os.O_RDWR)
+ctypes.CDLL(None).mmap(0, 4096, 3, 1, fd, 0); os.close(fd)"""),
+    "an open namespace": ("namespace-open", "os.open('/proc/self/ns/net', os.O_RDONLY)"),
+    "the page map": ("proc-file-restricted", "os.open('/proc/self/pagemap', os.O_RDONLY)"),
+    "the environment of a child": (
+        "proc-file-restricted", CHILD + "os.open(f'/proc/{child}/environ', os.O_RDONLY)")}
 
 
 def python(text):
@@ -36,8 +56,8 @@ def test_kept(case, text):
                    drop=["CAP_DAC_OVERRIDE", "CAP_FOWNER"])
 
 
-def test_refused(case, code):
-    source, counting = start(case, usual(case), "python", python(REFUSED[code]))
+def test_refused(case, code, text):
+    source, counting = start(case, usual(case), "python", python(text))
     case.product.refused(code, "checkpoint", "--pid", source.pid, "--id", "one")
     counting.expect_count(1)
 
@@ -65,8 +85,8 @@ def test_deleted_name_in_a_restored_tmpfs(case):
 def cases():
     for name, text in KEPT.items():
         yield f"everyday: {name}", test_kept, text
-    for code in REFUSED:
-        yield f"everyday: {code}", test_refused, code
+    for name, (code, text) in REFUSED.items():
+        yield f"everyday: refused: {name}", test_refused, code, text
     yield "everyday: a link in /dev", test_link_in_dev
     yield "everyday: /dev/tty is open", test_controlling_terminal
     yield "everyday: a deleted name in a restored tmpfs", test_deleted_name_in_a_restored_tmpfs

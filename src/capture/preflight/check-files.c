@@ -16,7 +16,6 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
-#include "basic/name-list.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 #include "extra/kept-files.h"
@@ -262,6 +261,9 @@ static void check_used_file(struct inspection *inspection, const struct inspecte
     if (process_tree_has_inner_file(&inspection->tree, file->path))
         finding_add(inspection, "proc-file", PREFLIGHT_REFUSE, inspected->process, NULL, "%s is %s",
                     file->where, file->path);
+    if (!file->deleted && is_own_file_in_dev(inspection, file->mount, file->inode))
+        finding_add(inspection, "file-in-dev", PREFLIGHT_REFUSE, inspected->process, NULL,
+                    "%s is %s", file->where, file->path);
     check_hidden(inspection, inspected, file);
     check_temporary(inspection, inspected, file);
     if (file->deleted && !file->directory)
@@ -287,58 +289,6 @@ static bool is_opened_by_path(enum descriptor_kind kind)
 {
     return kind == DESCRIPTOR_FILE || kind == DESCRIPTOR_DIRECTORY || kind == DESCRIPTOR_FIFO ||
            kind == DESCRIPTOR_CHARACTER_DEVICE;
-}
-
-/* Returns the mount on /dev of a container, or NULL. */
-static const struct mount *find_device_mount(const struct inspection *inspection)
-{
-    const struct mount_table *mounts = inspection->request->container_mounts;
-    const struct mount *mount = mounts ? mount_table_find_path(mounts, "/dev") : NULL;
-
-    return mount && text_equal(mount->point, "/dev") && text_equal(mount->type, "tmpfs") ? mount
-                                                                                         : NULL;
-}
-
-static void check_open_file_in_dev(struct inspection *inspection, const struct inspected *inspected,
-                                   const struct descriptor *descriptor)
-{
-    const struct mount *mount =
-        text_starts_with(descriptor->target, "/dev/") ? find_device_mount(inspection) : NULL;
-
-    if (mount && descriptor->mount == mount->id && !descriptor->deleted &&
-        (descriptor->kind == DESCRIPTOR_FILE || descriptor->kind == DESCRIPTOR_FIFO))
-        finding_add(inspection, "file-in-dev", PREFLIGHT_REFUSE, inspected->process, NULL,
-                    "descriptor %d is %s", descriptor->fd, descriptor->target);
-}
-
-/* Runtimes create devices, directories and these links (OCI runtime specification, "/dev symbolic
- * links"). Other files of theirs are mounts. */
-static void check_files_in_dev(struct inspection *inspection)
-{
-    static const char *const standard[] = {"fd", "stdin", "stdout", "stderr", "core", "ptmx"};
-    const struct mount *mount = find_device_mount(inspection);
-    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
-    CLEANUP(close_fd)
-    int dev = mount
-                  ? open_in_process_root(&inspection->processes[0], "/dev", O_RDONLY | O_DIRECTORY)
-                  : -1;
-
-    if (dev < 0 || name_list_read(dev, &list) < 0)
-        return;
-    for (size_t i = 0; i < list.count; i++) {
-        bool known = false;
-        struct stat st;
-
-        for (size_t k = 0; k < sizeof standard / sizeof standard[0]; k++)
-            known |= text_equal(list.names[i], standard[k]);
-        if (known || fstatat(dev, list.names[i], &st, AT_SYMLINK_NOFOLLOW) < 0 ||
-            st.st_dev != mount->device ||
-            !(S_ISREG(st.st_mode) || S_ISLNK(st.st_mode) || S_ISFIFO(st.st_mode)))
-            continue;
-        finding_add(inspection, "file-in-dev", PREFLIGHT_WARN, NULL, NULL,
-                    "a copy will not have /dev/%s", list.names[i]);
-        return;
-    }
 }
 
 static void check_descriptor_file(struct inspection *inspection, const struct inspected *inspected,
@@ -403,14 +353,16 @@ static void check_mapped_files(struct inspection *inspection, const struct inspe
         const struct mapping *mapping = &inspected->mappings.mappings[i];
         struct used_file file = {.where = "a mapped file", .path = mapping->name};
 
-        if ((mapping->kind != MAPPING_FILE && mapping->kind != MAPPING_DELETED_FILE) ||
+        if ((mapping->kind != MAPPING_FILE && mapping->kind != MAPPING_DELETED_FILE &&
+             mapping->kind != MAPPING_DEVICE) ||
             mapping->inode == last)
             continue;
         last = mapping->inode;
         file.deleted = mapping->kind == MAPPING_DELETED_FILE;
         (void)snprintf(file.link, sizeof file.link, "map_files/%" PRIx64 "-%" PRIx64,
                        mapping->start, mapping->end);
-        if (stat_used_file(inspected, &file))
+        /* Everything in /dev counts as a device, also a regular file. */
+        if (stat_used_file(inspected, &file) && !file.directory)
             check_used_file(inspection, inspected, &file);
     }
 }
@@ -425,10 +377,8 @@ void check_files(struct inspection *inspection)
                 check_descriptor_file(inspection, inspected,
                                       &inspected->descriptors.descriptors[j]);
             check_written(inspection, inspected, &inspected->descriptors.descriptors[j]);
-            check_open_file_in_dev(inspection, inspected, &inspected->descriptors.descriptors[j]);
         }
         check_current_directory(inspection, inspected);
         check_mapped_files(inspection, inspected);
     }
-    check_files_in_dev(inspection);
 }

@@ -82,6 +82,7 @@ void check_processes(struct inspection *inspection);
 void check_threads(struct inspection *inspection);
 void check_limits(struct inspection *inspection);
 void check_container_end(struct inspection *inspection);
+void check_container_files(struct inspection *inspection);
 void check_namespaces(struct inspection *inspection);
 void check_mounts(struct inspection *inspection);
 void check_queues(struct inspection *inspection);
@@ -102,6 +103,9 @@ void check_space(struct inspection *inspection);
 /* Refuses write leases, and returns whether there are any. Then no other check may run: some open
  * files of the tree, and the kernel would signal the owner of the lease. */
 bool refuse_write_leases(struct inspection *inspection);
+
+/* Returns whether a container has created a file in its /dev. `mount`: the id of its mount. */
+bool is_own_file_in_dev(const struct inspection *inspection, int mount, uint64_t inode);
 
 /* Refuses a kernel object that CRIU can't save. `name` is what the kernel calls it, such as
  * "anon_inode:[io_uring]". check_descriptors() and check_mappings() share this. */

@@ -5,14 +5,6 @@
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 
-static void check_container_files(struct inspection *inspection)
-{
-    const struct error *reason = inspection->request->container_files;
-
-    if (reason && reason->code)
-        finding_add(inspection, reason->code, PREFLIGHT_REFUSE, NULL, NULL, "%s", reason->message);
-}
-
 static void (*const checks[])(struct inspection *inspection) = {
     check_machine,      check_processes,       check_threads,      check_namespaces,
     check_descriptors,  check_limits,          check_epolls,       check_devices,

@@ -13,6 +13,7 @@
 #include "basic/cleanup.h"
 #include "basic/text.h"
 #include "proc/namespaces.h"
+#include "proc/restricted-files.h"
 #include "proc/terminals.h"
 #include "restore/container/target.h"
 #include "rootfs/ids.h"
@@ -145,23 +146,6 @@ static int check_files_in(const struct container_restore *restore, int process, 
     return 0;
 }
 
-/* Returns whether a file of /proc shows more to a process that opened it with capabilities, and
- * continues to do so. CRIU has opened it with its own. */
-static bool is_privileged_kernel_file(const char *path)
-{
-    static const char *const names[] = {
-        "iomem",      "ioports", "kallsyms", "kcore",    "kmsg",       "kpagecgroup", "kpagecount",
-        "kpageflags", "modules", "pagemap",  "slabinfo", "timer_list", "vmallocinfo"};
-    const char *name = strrchr(path, '/');
-
-    for (size_t i = 0; text_starts_with(path, "/proc/") && i < sizeof names / sizeof names[0];
-         i++) {
-        if (text_equal(name + 1, names[i]))
-            return true;
-    }
-    return false;
-}
-
 static int check_kernel_files(int process, pid_t pid, struct error *error)
 {
     int fd = openat(process, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -171,9 +155,12 @@ static int check_kernel_files(int process, pid_t pid, struct error *error)
     while (directory && (entry = readdir(directory))) {
         char path[512];
         ssize_t length = readlinkat(fd, entry->d_name, path, sizeof path - 1);
+        struct stat st;
 
         path[length < 0 ? 0 : length] = 0;
-        if (is_privileged_kernel_file(path))
+        /* A file that the runtime has masked is the device /dev/null. */
+        if (proc_file_shows_kernel(path) &&
+            (fstatat(fd, entry->d_name, &st, 0) < 0 || !S_ISCHR(st.st_mode)))
             return refuse_file(fd, entry->d_name, pid, error);
     }
     return directory ? 0
