@@ -168,9 +168,6 @@ static pid_t session_pid(const struct criu_session *session)
 /* Called when CRIU has been silent for a while. */
 static void session_look_after(struct criu_session *session)
 {
-    struct process process = PROCESS_INIT;
-    pid_t pid;
-
     /* If CRIU or one of the processes that it works with was stopped by a signal, they are
      * continued: otherwise the saved processes would stay stopped for ever. CRIU's own children are
      * stopped on purpose, and restored processes may be. */
@@ -180,14 +177,10 @@ static void session_look_after(struct criu_session *session)
     if (!session->revoked || session->killed ||
         clock_seconds_since(session->revoked) < UNDO_SECONDS)
         return;
-    /* CRIU was cancelled and still runs. If it waits for a disk (state D), it will undo its work
-     * when the disk answers. A killed CRIU would not, so it is killed only in other states. It then
+    /* CRIU was cancelled and still runs, perhaps because it waits for a file server. A killed CRIU
      * waits until its guard is ready to repair the processes. A second SIGKILL would end that wait
      * (criu/guard.c). */
-    pid = session_pid(session);
-    if (pid > 0 && process_read(pid, &process, NULL) == 0 && process.state != 'D')
-        session->killed = syscall(SYS_pidfd_send_signal, session->process, SIGKILL, NULL, 0) == 0;
-    process_done(&process);
+    session->killed = syscall(SYS_pidfd_send_signal, session->process, SIGKILL, NULL, 0) == 0;
 }
 
 static void forbid_file_growth(pid_t pid)
