@@ -26,6 +26,7 @@
 #include "image/working-directory.h"
 #include "records/logs.h"
 #include "store/store.h"
+#include "workload/watchdog.h"
 
 enum {
     DEFAULT_TIMEOUT_SECONDS = 60,
@@ -190,6 +191,10 @@ static int inspect_source(struct capture *capture, struct error *error)
     int r;
 
     phases_next(&capture->phases, "inspect");
+    r = watchdog_start(capture_timeout(capture->request), capture->request->reporter,
+                       &capture->watchdog, error);
+    if (r < 0)
+        return r;
     r = capture_source_find(capture->request, &capture->source, error);
     if (r < 0)
         return r;
@@ -323,6 +328,7 @@ static int return_device_memory(struct capture *capture, int resume_result,
         r = capture_device_memory_return(capture, &own);
     }
     capture->frozen_seconds = clock_seconds_since(capture->frozen_at);
+    leaf_done(&capture->watchdog);
     if (resume_result < 0 || r == 0)
         return resume_result;
     error_move(resume_error, &own);
@@ -368,6 +374,7 @@ static int end_source(struct capture *capture, struct criu_session *session, str
 
     capture->frozen_seconds = clock_seconds_since(capture->frozen_at);
     phases_next(&capture->phases, "end source");
+    leaf_done(&capture->watchdog);
     r = commit_end_of_source(capture, session, error);
     return r < 0 ? r : kill_source(session, error);
 }
@@ -562,11 +569,13 @@ static void capture_done(struct capture *capture)
     capture_source_done(&capture->source);
     criu_installation_done(&capture->criu);
     phases_done(&capture->phases);
+    leaf_done(&capture->watchdog);
 }
 
 #define CAPTURE_INIT(a_request)                      \
     ((struct capture){.request = (a_request),        \
                       .source = CAPTURE_SOURCE_INIT, \
+                      .watchdog = LEAF_INIT,         \
                       .snapshot = {.images = -1, .stored = -1, .logs = -1}})
 
 static int capture_once(const struct capture_request *request, bool may_repeat,

@@ -2,6 +2,7 @@
 /* Data and functions that the steps of one capture share. Private to src/capture. */
 #pragma once
 
+#include "basic/leaf.h"
 #include "capture/capture.h"
 #include "capture/device-memory.h"
 #include "capture/gpus.h"
@@ -53,6 +54,7 @@ struct capture {
     struct capture_extra_state extra_state;
     struct capture_snapshot snapshot;
     struct criu_installation criu;
+    struct leaf watchdog;      /* until the source continues or ends (workload/watchdog.h) */
     json_t *environment_names; /* of the main process (capture/environment.h), or NULL */
     /* when the tree was frozen, or when its device memory was blocked before (clock_now_usec()) */
     uint64_t frozen_at;

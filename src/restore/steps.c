@@ -25,6 +25,7 @@
 #include "records/logs.h"
 #include "restore/files.h"
 #include "store/store.h"
+#include "workload/watchdog.h"
 
 static int check_report(int result, struct verify_report *report, struct error *error)
 {
@@ -38,8 +39,11 @@ int restore_open(struct restore *restore, struct error *error)
 {
     const struct restore_options *options = restore->options;
     struct verify_report report = VERIFY_REPORT_INIT;
-    int r = store_materialize(options->store, options->reference, -1, &restore->snapshot, error);
+    int r = watchdog_start(options->timeout_seconds, options->reporter, &restore->watchdog, error);
 
+    if (r < 0)
+        return r;
+    r = store_materialize(options->store, options->reference, -1, &restore->snapshot, error);
     if (r < 0)
         return r;
     r = restore_group_join(restore, error);
@@ -305,4 +309,5 @@ void restore_done(struct restore *restore)
     close_fd(&restore->logs);
     free(restore->logs_path);
     phases_done(&restore->phases);
+    leaf_done(&restore->watchdog);
 }

@@ -2,6 +2,7 @@
 /* The steps that all kinds of restore share. Private to src/restore. */
 #pragma once
 
+#include "basic/leaf.h"
 #include "criu/find.h"
 #include "criu/session.h"
 #include "cuda/worker/group.h"
@@ -63,6 +64,7 @@ struct restore {
     struct group_record group_record;
     struct verification *verification; /* verifies the bulk files while CRIU works */
     struct helper *read_ahead;         /* reads memory of the processes meanwhile; or NULL */
+    struct leaf watchdog;              /* workload/watchdog.h */
     struct criu_installation criu;
     struct restore_gpus gpus;
     struct restore_device_memory device_memory;
@@ -76,8 +78,9 @@ struct restore {
     struct kept_files kept; /* files that were created for the processes */
 };
 
-#define RESTORE_INIT \
-    ((struct restore){.images = -1, .lock = -1, .logs = -1, .gpus = {.plugin = -1}})
+#define RESTORE_INIT   \
+    ((struct restore){ \
+        .images = -1, .lock = -1, .logs = -1, .gpus = {.plugin = -1}, .watchdog = LEAF_INIT})
 
 /* Frees everything that the steps have not freed. */
 void restore_done(struct restore *restore);

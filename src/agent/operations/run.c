@@ -7,6 +7,7 @@
 #include "basic/error-json.h"
 #include "basic/interrupt.h"
 #include "basic/json-build.h"
+#include "basic/log.h"
 #include "kube/object.h"
 #include "store/store.h"
 
@@ -15,6 +16,8 @@ static void note_report(struct reporter *reporter, const char *message)
     struct operation *operation =
         (struct operation *)((char *)reporter - offsetof(struct operation, reporter));
 
+    /* The result has no notes if the operation is killed, as by its watchdog. */
+    log_info("%s", message);
     operation_note(operation, "%s", message);
 }
 
