@@ -256,6 +256,8 @@ ROWS = [
     ("file_of_first_thread", kept),
     ("timer_of_ended_thread", kept),
     ("timer_of_thread_clock", kept),
+    ("timer_for_process", reported, "timer-thread-lost"),
+    ("timer_for_function", reported, "timer-thread-lost"),
     ("permissions_of_child", kept),
     ("lock_of_mapping", reported, "lock-lost"),
     ("directory_position", reported, "directory-position"),

@@ -142,6 +142,20 @@ def timer_of_thread_clock(_):
     return lambda: requests.put(True) or answers.get()
 
 
+def thread_timer(notification):
+    event = struct.pack("qiiP40x", 0, signal.SIGPROF, notification, 0)
+    in_thread(lambda: call(libc.timer_create, time.CLOCK_THREAD_CPUTIME_ID, event,
+                           ctypes.byref(ctypes.c_void_p())), stays=True)
+
+
+def timer_for_process(_):
+    thread_timer(0)  # SIGEV_SIGNAL
+
+
+def timer_for_function(_):
+    thread_timer(2)  # SIGEV_THREAD
+
+
 def lock_of_mapping(directory):
     with open(f"{directory}/locked", "w+b") as file:
         file.truncate(mmap.PAGESIZE)

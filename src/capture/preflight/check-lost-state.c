@@ -315,6 +315,39 @@ static void check_locks_of_mappings(struct inspection *inspection)
     }
 }
 
+/* ---- timers (proc_pid_timers(5)) ---- */
+
+/* The kernel does not show which thread has created a timer for its own processor time. A restore
+ * takes the thread that gets the signal (criu/images/timers.c). That fails if the whole process
+ * gets it, or the C library's helper for SIGEV_THREAD, which has the first real-time signal. */
+static void check_thread_timers(struct inspection *inspection, const struct inspected *inspected)
+{
+    enum { OWN_THREAD_CLOCK = -2, HELPER_SIGNAL = 32 };
+    CLEANUP(free_ptr) char *text = NULL;
+    bool for_helper = false, for_thread = false;
+    const char *value;
+    char *cursor, *line;
+    int clock;
+
+    if (inspected->process->threads < 2 ||
+        file_read(inspected->directory, "timers", 16 << 20, &text, NULL) < 0)
+        return;
+    for (cursor = text; (line = parse_line(&cursor));) {
+        if ((value = parse_value(line, "signal")))
+            for_helper = parse_leading_number(value) == HELPER_SIGNAL;
+        if ((value = parse_value(line, "notify")))
+            for_thread = strstr(value, "/tid.") != NULL;
+        value = parse_value(line, "ClockID");
+        if (value && text_to_int(value, &clock) == 0 && clock == OWN_THREAD_CLOCK &&
+            (for_helper || !for_thread)) {
+            finding_add(inspection, "timer-thread-lost", PREFLIGHT_WARN, inspected->process, NULL,
+                        "a timer measures the processor time of a thread, and may measure another "
+                        "thread in a copy");
+            return;
+        }
+    }
+}
+
 /* Restored processes inherit the execution domain of CRIU, so all must have the same. */
 static void check_personality(struct inspection *inspection)
 {
@@ -342,6 +375,7 @@ void check_lost_state(struct inspection *inspection)
 
         for (size_t j = 0; j < inspected->descriptors.count; j++)
             check_descriptor(inspection, inspected, &inspected->descriptors.descriptors[j]);
+        check_thread_timers(inspection, inspected);
     }
     check_locks_of_mappings(inspection);
     check_personality(inspection);
