@@ -97,6 +97,13 @@ static struct secret_span find_inner_value(const char *name, const char *rest)
     return (struct secret_span){value, strcspn(value, header ? "\"'\n" : " \t\n;&\"'")};
 }
 
+const char *secret_next_before(const char *before, const char *argument)
+{
+    bool has_list = text_equal(before, "--api-key") || text_equal(before, "--api-keys");
+
+    return has_list && argument && argument[0] != '-' ? before : argument;
+}
+
 int secret_hide(struct buffer *text, const char *before, const char *argument)
 {
     size_t first = strspn(argument, NAME_CHARACTERS);

@@ -68,7 +68,7 @@ char *view_command(const json_t *value)
         if (i > 0)
             (void)buffer_append(&line, " ", 1);
         (void)secret_hide(&line, before, argument ? argument : "?");
-        before = argument;
+        before = secret_next_before(before, argument);
     }
     return line.data ? line.data : text_copy("?");
 }

@@ -211,7 +211,7 @@ static char *join_arguments(const char *data, size_t length)
         if (before)
             (void)buffer_append(&line, " ", 1);
         (void)secret_hide(&line, before, next);
-        before = next;
+        before = secret_next_before(before, next);
     }
     return line.data ? line.data : text_copy("");
 }

@@ -28,6 +28,7 @@ static void test_secrets_are_hidden(void **state)
     expect("-H", "Cookie: s=a", "Cookie:***");
     expect("-u", "admin:a", "admin:***");
     expect("--api-keys", "a", "***");
+    expect(secret_next_before("--api-key", "first"), "second", "***");
     expect("--hfToken", "abc", "***");
     expect(NULL, "redis://user:pass@host:6379/0?x=@", "redis://user:***@host:6379/0?x=@");
     expect(NULL, "postgres://me@server:p@ss@host/db", "postgres://me@server:***@host/db");
@@ -60,6 +61,8 @@ static void test_the_rest_stays(void **state)
     expect(NULL, "--max-tokens=512", "--max-tokens=512");
     expect("--max-num-batched-tokens", "8192", "8192");
     expect("--api-key", "--port", "--port");
+    expect(secret_next_before("--api-key", "--port"), "80", "80");
+    expect(secret_next_before("--password", "a"), "database", "database");
     expect("--max-keys", "5", "5");
     expect(NULL, "PWD=/a", "PWD=/a");
     expect("--bypass", "1", "1");
