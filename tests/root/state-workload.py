@@ -391,6 +391,13 @@ ADD_KEY, KEYCTL, SCHED_SETATTR, SCHED_GETATTR = 248, 250, 314, 315
 PAGE = 4096
 
 
+def allocate_key(rights=0):
+    try:
+        return call(libc.syscall, PKEY_ALLOC, 0, rights)
+    except Unavailable:
+        raise Unavailable("this machine has no protection keys") from None
+
+
 def new_page(access=3):
     return call(libc.syscall, MMAP, 0, PAGE, access, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, 0)
 
@@ -416,7 +423,7 @@ def mapping_locked_on_fault(_):
 
 def protection_keys(_, rights=2):
     """A key that was freed, one that protects a page, and an unused one."""
-    keys = [call(libc.syscall, PKEY_ALLOC, 0, each) for each in (0, rights, 0)]
+    keys = [allocate_key(each) for each in (0, rights, 0)]
     page, scratch, zeros = new_page(), new_page(), os.open("/dev/zero", os.O_RDONLY)
     ctypes.memset(page, 7, PAGE)
     call(libc.syscall, PKEY_MPROTECT, page, PAGE, 3, keys[1])
@@ -433,7 +440,7 @@ def protection_keys_beside_code(directory):
 
 def protection_keys_before_code(directory):
     observe = protection_keys(directory)
-    call(libc.syscall, PKEY_ALLOC, 0, 0)
+    allocate_key()
     new_page(mmap.PROT_EXEC)
     return observe
 
@@ -441,7 +448,7 @@ def protection_keys_before_code(directory):
 def unreadable_code(_):
     page, pipe = new_page(), os.pipe()
     ctypes.memset(page, 7, PAGE)
-    call(libc.syscall, PKEY_MPROTECT, page, PAGE, mmap.PROT_EXEC, call(libc.syscall, PKEY_ALLOC, 0, 0))
+    call(libc.syscall, PKEY_MPROTECT, page, PAGE, mmap.PROT_EXEC, allocate_key())
     return lambda: works(libc.write, pipe[1], page, 1)
 
 
