@@ -60,14 +60,12 @@ static const char *find_unsaved_input(const struct open_descriptor *open, int co
 
     if (open->kind == FILE_KIND_TERMINAL) {
         bool waits = ioctl(copy, FIONREAD, &waiting) == 0 && waiting > 0;
+        enum terminal_end end = terminal_find_end(copy);
 
         /* The master of a copy would wait for ever, although its slave is closed. */
-        if (terminal_find_end(copy) == TERMINAL_MASTER && poll(&question, 1, 0) > 0 &&
-            question.revents & POLLHUP)
+        if (end == TERMINAL_MASTER && poll(&question, 1, 0) > 0 && question.revents & POLLHUP)
             return "data or the end of a terminal";
-        return waits && !terminal_queue_is_movable(copy, terminal_find_end(copy))
-                   ? "data of a terminal"
-                   : NULL;
+        return waits && !terminal_queue_is_movable(copy, end) ? "data of a terminal" : NULL;
     }
     if (is_socket(open) && poll(&question, 1, 0) > 0 && question.revents & (POLLERR | POLLPRI))
         return question.revents & POLLERR ? "errors" : "out-of-band data";
