@@ -69,6 +69,7 @@ static const struct setting_key keys[] = {
     {"restore.restoreTimeoutSeconds", SETTING_SECONDS, AT(restore_timeout_sec), NULL},
     {"restore.containerWaitSeconds", SETTING_SECONDS, AT(container_wait_sec), NULL},
     {"restore.prefetchMemoryPercent", SETTING_PERCENT, AT(prefetch_percent), NULL},
+    {"restore.prefetchPinSeconds", SETTING_SECONDS, AT(prefetch_pin_sec), NULL},
     {"restore.skipCompatCheck", SETTING_FLAG, AT(any_image), NULL},
     {"restore.anyFiles", SETTING_FLAG, AT(any_files), NULL},
     {"restore.appendOutput", SETTING_FLAG, AT(append_output), NULL},

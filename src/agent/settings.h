@@ -41,6 +41,7 @@ struct agent_settings {
     unsigned captures_at_once, restores_at_once;
     unsigned prefetch_percent; /* of the available memory: larger snapshots are not read in advance;
                                   0: none is */
+    unsigned prefetch_pin_sec; /* a snapshot that was read in advance stays locked in memory */
     bool any_image;            /* allow a restore into another image than the snapshot's */
     bool any_files;            /* allow a restore although files of volumes have changed */
     bool append_output;        /* restored programs continue their output files at the end */

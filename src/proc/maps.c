@@ -168,7 +168,7 @@ dev_t mapping_device_number(int directory, const struct mapping *mapping)
     return st.st_rdev;
 }
 
-uint64_t memory_available(void)
+uint64_t memory_statistic(const char *name)
 {
     CLEANUP(free_ptr) char *text = NULL;
     char *cursor, *line;
@@ -177,10 +177,15 @@ uint64_t memory_available(void)
         return UINT64_MAX;
     cursor = text;
     while ((line = parse_line(&cursor))) {
-        const char *value = parse_value(line, "MemAvailable");
+        const char *value = parse_value(line, name);
 
         if (value)
             return parse_leading_number(value) * 1024;
     }
     return UINT64_MAX;
+}
+
+uint64_t memory_available(void)
+{
+    return memory_statistic("MemAvailable");
 }

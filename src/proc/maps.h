@@ -54,8 +54,10 @@ void mapping_table_done(struct mapping_table *table);
  * /proc/PID/map_files, which requires CAP_SYS_ADMIN or CAP_CHECKPOINT_RESTORE. */
 dev_t mapping_device_number(int directory, const struct mapping *mapping);
 
-/* Returns how many bytes programs can allocate without swapping (MemAvailable, proc_meminfo(5)), or
- * UINT64_MAX when unknown. */
+/* Returns a value of proc_meminfo(5) in bytes, such as "MemTotal", or UINT64_MAX when unknown. */
+uint64_t memory_statistic(const char *name);
+
+/* The same for "MemAvailable": how many bytes programs can allocate without swapping. */
 uint64_t memory_available(void);
 
 /* The parser, for tests. It modifies `text` and on success takes ownership of it. `text` has to

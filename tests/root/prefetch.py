@@ -2,9 +2,11 @@
 """The agent reads a snapshot into memory for a pod that still waits for its image. Agent and snapshot
 are real, and the API server is a small program that knows one pod."""
 import contextlib
+import glob
 import http.server
 import json
 import os
+import re
 import subprocess
 import threading
 import time
@@ -12,7 +14,7 @@ import urllib.request
 
 import pytest
 
-from harness import check, contains, program, wait_until
+from harness import check, contains, program, read, wait_until
 from harness.json_server import JsonHandler, kubeconfig
 from harness.plugin import needs_root
 from harness.processes import free_port
@@ -68,13 +70,13 @@ def api_server(snapshot):
 
 
 @contextlib.contextmanager
-def agent(folder, server):
+def agent(folder, server, **restore):
     """Yields the address of its metrics."""
     address = f"127.0.0.1:{free_port()}"
     config, settings = folder / "kubeconfig", folder / "agent.yaml"
     config.write_text(kubeconfig(server))
     settings.write_text(json.dumps({
-        "storage": {"basePath": str(folder / "store")},
+        "restore": restore, "storage": {"basePath": str(folder / "store")},
         "agent": {"nodeName": "here", "listenAddr": address, "stateDir": str(folder / "state")}}))
     with subprocess.Popen([program("src/agent/snapshot-agent"), "--config", settings],
                           stdin=subprocess.DEVNULL,
@@ -123,6 +125,41 @@ def test_reads_before_the_container_runs(folder):
             page = answer.read().decode()
         contains(page, 'stasis_prefetches_total{outcome="success"} 1\n')
         contains(page, f"stasis_prefetch_bytes_total {BYTES}\n")
+
+
+def bytes_after_eviction(path):
+    with open(path, "rb") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    return bytes_in_memory(path)
+
+
+def locked_kib(path):
+    """Of the processes that have mapped the file."""
+    found = (re.search(re.escape(str(path)) + r"\n(?:.*\n)*?Locked: +(\d+)", read(name))
+             for name in glob.glob("/proc/[0-9]*/smaps") if read(name[:-5] + "comm") == "snapshot-pin\n")
+    return sum(int(each[1]) for each in found if each)
+
+
+def snapshotctl(folder, *arguments):
+    subprocess.run([program("src/cli/snapshotctl"), "--root", folder / "store", *arguments], check=True,
+                   capture_output=True, timeout=120)
+
+
+def test_pin_outlives_the_agent_until_the_snapshot_is_deleted(folder):
+    path = make_snapshot(folder)
+    with api_server("web") as server, agent(folder, server, prefetchPinSeconds=600):
+        contains(wait_until(lambda: server.events.get("SnapshotInMemory"), "an event of the agent"),
+                 "locked for 600 s")
+    assert (bytes_after_eviction(path), locked_kib(path)) == (BYTES, BYTES >> 10)
+    holders = [name for name in glob.glob("/proc/[0-9]*/maps") if str(path) in read(name)]
+    snapshotctl(folder, "delete", "web")
+    wait_until(lambda: not any(map(read, holders)), "the end of the process with the lock")
+
+
+def test_pin_ends_in_time(folder):
+    path = make_snapshot(folder)
+    snapshotctl(folder, "prefetch", "web", "--pin", "1")
+    wait_until(lambda: bytes_after_eviction(path) < BYTES // 2, "the end of the lock")
 
 
 def test_reports_a_missing_snapshot(folder):

@@ -7,6 +7,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/text.h"
+#include "image/pin.h"
 #include "image/prefetch.h"
 #include "image/snapshot.h"
 #include "proc/maps.h"
@@ -31,6 +32,20 @@ static int check_memory(const struct operation *operation, const struct snapshot
                      snapshot_id(snapshot), snapshot_version(snapshot), needed, permitted, percent);
 }
 
+/* A snapshot that does not fit is still in memory for now, so that is no failure. */
+static void pin_snapshot(struct operation *operation, const struct snapshot *snapshot)
+{
+    const struct agent_settings *settings = operation->settings;
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    CLEANUP(free_ptr) char *text = NULL;
+
+    if (snapshot_pin(snapshot, settings->prefetch_pin_sec, settings->prefetch_percent, &error) == 0)
+        text = text_format("locked for %u s", settings->prefetch_pin_sec);
+    else
+        text = text_format("not locked: %s [%s]", error.message, error.code);
+    (void)json_object_set_new(operation->result, "pin", json_string(text));
+}
+
 static int read_snapshot(struct operation *operation, const struct snapshot *snapshot,
                          struct error *error)
 {
@@ -41,6 +56,8 @@ static int read_snapshot(struct operation *operation, const struct snapshot *sna
         r = snapshot_prefetch(snapshot, NULL, error);
     if (r < 0)
         return r;
+    if (operation->settings->prefetch_pin_sec > 0)
+        pin_snapshot(operation, snapshot);
     (void)json_object_set_new(
         operation->result, "snapshot",
         json_sprintf("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot)));

@@ -104,13 +104,14 @@ static char *prefetch_text(const struct agent_settings *settings, const struct p
                            const json_t *result)
 {
     CLEANUP(free_ptr) char *size = text_bytes((uint64_t)kube_number(result, "bytes"));
+    const char *pin = json_string_value(json_object_get(result, "pin"));
     struct error error = ERROR_INIT;
     char *text;
 
     if (json_is_true(json_object_get(result, "ok")))
-        return text_format("Snapshot %s is in memory: %s read in %.2f s",
-                           kube_text(result, "snapshot"), size,
-                           json_number_value(json_object_get(result, "seconds")));
+        return text_format(
+            "Snapshot %s is in memory: %s read in %.2f s%s%s", kube_text(result, "snapshot"), size,
+            json_number_value(json_object_get(result, "seconds")), pin ? ", " : "", pin ? pin : "");
     (void)error_from_json(result, &error);
     text = error_text(settings, pod, &error);
     error_done(&error);

@@ -8,9 +8,12 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "image/pin.h"
 #include "image/prefetch.h"
 #include "store/store.h"
 #include "workload/phases.h"
+
+enum { PIN_PERCENT = 90 }; /* of the machine's memory may be locked */
 
 int command_prefetch(const struct invocation *invocation, struct error *error)
 {
@@ -18,6 +21,7 @@ int command_prefetch(const struct invocation *invocation, struct error *error)
     CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
     CLEANUP(free_ptr) char *bytes = NULL, *time = NULL;
     const struct progress progress = phases_progress(invocation->reporter);
+    unsigned pin_seconds = (unsigned)(option_seconds(invocation, "pin") + 0.999);
     uint64_t start = clock_now_usec();
     double seconds;
     int r = invocation_open_snapshot(invocation, &store, &snapshot, error);
@@ -26,6 +30,8 @@ int command_prefetch(const struct invocation *invocation, struct error *error)
         return r;
     reporter_phase_begin(invocation->reporter, "read");
     r = snapshot_prefetch(snapshot, &progress, error);
+    if (r == 0 && pin_seconds > 0)
+        r = snapshot_pin(snapshot, pin_seconds, PIN_PERCENT, error);
     seconds = clock_seconds_since(start);
     reporter_phase_end(invocation->reporter, seconds);
     if (r < 0)

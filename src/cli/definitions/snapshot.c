@@ -79,6 +79,17 @@ const struct command verify_definition = {
     .in_cluster = &verify_in_cluster,
     .handler = command_verify};
 
+static const struct option_definition prefetch_options[] = {
+    {.name = "pin",
+     .value = "SECONDS",
+     .type = VALUE_DURATION,
+     .help = "Lock the snapshot in memory for this time",
+     .more = "Other files can't displace it, and programs can't use this memory. A process named "
+             "snapshot-pin keeps the lock, and ends early if the snapshot is deleted.",
+     .example = "snapshotctl prefetch llama --pin 10m"},
+    END_OF_OPTIONS,
+};
+
 static const struct example prefetch_examples[] = {
     {"snapshotctl prefetch llama", "Prepare a fast restore."},
     END_OF_EXAMPLES,
@@ -92,6 +103,7 @@ const struct command prefetch_definition = {
         "all files into the page cache of the kernel. They stay there until other "
         "programs need the memory.",
     .operand = OPERAND_SNAPSHOT,
+    .options = prefetch_options,
     .examples = prefetch_examples,
     .handler = command_prefetch};
 
