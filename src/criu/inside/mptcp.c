@@ -1,22 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Listening sockets of Multipath TCP (Documentation/networking/mptcp.rst), which every server in Go
- * has since Go 1.24.
- *
- * CRIU (up to 4.2) refuses MPTCP. But a listener has no state beyond that of an ordinary one, and
- * the kernel lists it among the TCP sockets, too. So this file presents it to CRIU as one, and CRIU
- * restores it as such. Clients with MPTCP then use TCP by themselves. Connections with MPTCP remain
- * refused.
- */
+#include "criu/inside/mptcp.h"
+
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdbool.h>
-#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-
-#include "criu/inside/freebind.h"
-#include "criu/inside/inside.h"
 
 #ifndef IPPROTO_MPTCP
 #define IPPROTO_MPTCP 262
@@ -49,7 +38,7 @@ static int get_default(int family, int level, int option, void *value, socklen_t
     return r;
 }
 
-EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *length)
+int mptcp_get_option(int fd, int level, int option, void *value, socklen_t *length)
 {
     int r = (int)syscall(SYS_getsockopt, fd, level, option, value, length), number = errno;
 
@@ -57,10 +46,6 @@ EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *l
         return get_default(get_option(fd, SO_DOMAIN), level, option, value, length);
     if (r == 0 && level == SOL_SOCKET && option == SO_PROTOCOL && is_mptcp_listener(fd))
         *(int *)value = IPPROTO_TCP;
-    if (r == 0 && level == IPPROTO_IP && option == IP_FREEBIND && *(char *)value) {
-        number = -freebind_save(fd);
-        r = number ? -1 : 0;
-    }
     errno = number;
     return r;
 }

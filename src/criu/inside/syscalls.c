@@ -18,7 +18,9 @@
 #include <unistd.h>
 
 #include "criu/inside/descriptors.h"
+#include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
+#include "criu/inside/mptcp.h"
 #include "criu/inside/peers.h"
 #include "criu/inside/undo-log.h"
 #include "criu/launch.h"
@@ -214,6 +216,18 @@ static int set_repair_mode(int fd, const int *value, socklen_t length)
     if (begins ? r < 0 : r == 0)
         undo_log_add_connections(-1);
     return r;
+}
+
+EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *length)
+{
+    int r = mptcp_get_option(fd, level, option, value, length);
+
+    if (r < 0 || level != IPPROTO_IP || option != IP_FREEBIND || !*(char *)value)
+        return r;
+    r = freebind_save(fd);
+    if (r < 0)
+        errno = -r;
+    return r < 0 ? -1 : 0;
 }
 
 EXPORTED int setsockopt(int fd, int level, int option, const void *value, socklen_t length)
