@@ -31,13 +31,17 @@ static enum workload_mode choose_mode(const struct restore_request *request,
     return request->pids == RESTORE_PIDS_SAME ? WORKLOAD_HOST_PIDS : plan->captured_mode;
 }
 
+static bool has_own_shm(const struct workload_restore *restore)
+{
+    return restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
+}
+
 /* A /dev/shm of the workload's own does not exist yet. */
 static bool is_file_of_machine(const char *path, const void *context)
 {
     const struct workload_restore *restore = context;
 
-    return restore->mode != WORKLOAD_OWN_PIDS || !restore->common.plan.private_shm ||
-           !text_starts_with(path, "/dev/shm/");
+    return !has_own_shm(restore) || !text_starts_with(path, "/dev/shm/");
 }
 
 /* A rehearsal has copies of the files, so the locks of its source don't matter. */
@@ -270,7 +274,7 @@ static int start_supervisor(struct workload_restore *restore, struct criu_sessio
     struct supervisor_begun begun;
     const struct supervisor_plan supervisor = {
         .mode = restore->mode,
-        .private_shm = restore->mode == WORKLOAD_OWN_PIDS && plan->private_shm,
+        .private_shm = has_own_shm(restore),
         .shm = restore->shm >= 0 ? &restore->shm : NULL,
         .own_network = restore->request->own_network,
         .stdio = plan->needs_terminal ? STDIO_PTY : STDIO_LOG,
@@ -328,7 +332,7 @@ static void describe_restored_workload(struct workload_restore *restore)
         .command = json_incref((json_t *)(uintptr_t)plan->command),
         .snapshot = text_format("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot)),
         .stdio = text_copy(stdio_name(plan->needs_terminal ? STDIO_PTY : STDIO_LOG)),
-        .private_shm = restore->mode == WORKLOAD_OWN_PIDS && plan->private_shm,
+        .private_shm = has_own_shm(restore),
     };
 }
 
