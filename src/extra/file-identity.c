@@ -28,6 +28,11 @@ static const struct digest_budget full_budget = {.mapped = 256 << 20, .others = 
 
 static const char *const made_by_kernel[] = {"/proc/", "/sys/", "/dev/"};
 
+bool file_is_jvm_statistics(const char *path)
+{
+    return strstr(path, "/hsperfdata_") != NULL;
+}
+
 static bool is_compared(const struct file_identities_request *request, size_t number)
 {
     const struct criu_file *file = &request->files[number];
@@ -35,7 +40,7 @@ static bool is_compared(const struct file_identities_request *request, size_t nu
     /* CRIU creates link_remap.N for a deleted file while it saves (remap.h). */
     if (file->socket || !file->opened || file->appended ||
         strstr(file->name, "/" LINK_REMAP_PREFIX) ||
-        (strstr(file->name, "/hsperfdata_") && request->only_mapped[number]) ||
+        (file_is_jvm_statistics(file->name) && request->only_mapped[number]) ||
         request->is_saved(file->name, request->context))
         return false;
     for (size_t i = 0; i < sizeof made_by_kernel / sizeof made_by_kernel[0]; i++) {

@@ -41,6 +41,9 @@ struct file_identities_request {
  * (docs/snapshot-format.md). The caller releases it. */
 json_t *file_identities_read(const struct file_identities_request *request);
 
+/* Whether a path names the file in which a JVM publishes its counters. */
+bool file_is_jvm_statistics(const char *path);
+
 /* Returns an entry of such a list with name, size and time. The caller releases it. */
 json_t *file_identity_new(const char *path, const struct stat *st);
 

@@ -19,6 +19,7 @@
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 #include "extra/attributes.h"
+#include "extra/file-identity.h"
 #include "extra/xattrs.h"
 #include "proc/parse.h"
 #include "proc/thread-id.h"
@@ -284,7 +285,7 @@ static void check_lock_of_mapping(struct inspection *inspection, dev_t device, u
 
             if (mapping->inode != inode || mapping->device != device)
                 continue;
-            if (!strstr(mapping->name, "/hsperfdata_") && !has_locked_descriptor(inspection, inode))
+            if (!file_is_jvm_statistics(mapping->name) && !has_locked_descriptor(inspection, inode))
                 finding_add(inspection, "lock-lost", PREFLIGHT_WARN, inspected->process, NULL,
                             "it has mapped %s, whose lock a copy will not have", mapping->name);
             return;
