@@ -266,6 +266,7 @@ ROWS = [
     ("mode_of_empty_shm", kept),
     ("reserved_blocks", lost),
     ("flags_of_shared_file", lost),
+    ("directory_of_process", kept),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

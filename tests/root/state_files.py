@@ -240,3 +240,9 @@ def taken_stop(_):
     os.kill(child, signal.SIGSTOP)
     os.waitpid(child, os.WUNTRACED)
     return lambda: os.waitpid(child, os.WUNTRACED | os.WNOHANG)
+
+
+def directory_of_process(_):
+    fd = os.open("/proc/self", os.O_RDONLY | os.O_DIRECTORY)
+    os.chdir("/proc/self")
+    return lambda: ("status" in os.listdir(fd), "status" in os.listdir("."))

@@ -176,9 +176,15 @@ EXPORTED ssize_t readlink(const char *restrict path, char *restrict ret, size_t 
 {
     int directory = AT_FDCWD;
     const char *name = path;
+    ssize_t n;
 
     (void)own_proc_resolve(&directory, &name);
-    return syscall(SYS_readlinkat, directory, name, ret, size);
+    n = syscall(SYS_readlinkat, directory, name, ret, size);
+    /* CRIU 4.2 replaces the byte behind "/proc/PID" by a slash, even if that is the terminating
+     * zero. With a second one, the name still leads to this directory. */
+    if (n >= 0 && (size_t)n + 1 < size)
+        ret[n + 1] = 0;
+    return n;
 }
 
 EXPORTED int access(const char *path, int mode)
