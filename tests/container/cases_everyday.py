@@ -19,6 +19,11 @@ import time
 child = os.fork() or time.sleep(1e6)
 """
 KEPT = {
+    "a timer of a child that has ended": CHILD + """
+import ctypes
+timer = ctypes.c_void_p()
+assert ctypes.CDLL(None).timer_create(~child << 3 | 2, None, ctypes.byref(timer)) == 0
+os.kill(child, 9); os.wait()""",
     "a file whose mode forbids what it is open for": """
 fd = os.open('/tmp/pack', os.O_CREAT | os.O_RDWR, 0o444)
 def check(): assert os.write(fd, b'x') and os.fstat(fd).st_mode & 0o777 == 0o444""",

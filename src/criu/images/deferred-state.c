@@ -177,7 +177,7 @@ static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry 
         return r;
     if (core->x86 && core->x86->registers->mode == MODE_32_BIT)
         return 1;
-    changed = image_fix_posix_timers(process, core);
+    changed = image_fix_posix_timers(deferral->directory, process, core);
     if (core->thread && core->thread->rseq)
         take_sequences(core, record);
     else if (!changed)

@@ -7,5 +7,6 @@
 
 #include "criu-images.pb-c.h"
 
-/* Changes the timers in the decoded core image of a process. Returns whether it has changed any. */
-bool image_fix_posix_timers(const Criu__ProcessEntry *process, Criu__Core *core);
+/* Changes the timers in the decoded core image of a process. Returns whether it has changed any.
+ * `directory` has the other images. */
+bool image_fix_posix_timers(int directory, const Criu__ProcessEntry *process, Criu__Core *core);
