@@ -19,6 +19,14 @@ import time
 child = os.fork() or time.sleep(1e6)
 """
 KEPT = {
+    "socket options that need no capability": """
+import contextlib, struct
+one, values = socket.socket(type=socket.SOCK_DGRAM), {}
+for option in (46, 61, 75, 82):
+    with contextlib.suppress(OSError):
+        one.setsockopt(1, option, struct.pack('ii', 1, 0))
+        values[option] = one.getsockopt(1, option, 8)
+def check(): assert values and all(one.getsockopt(1, o, 8) == values[o] for o in values)""",
     "a timer of a child that has ended": CHILD + """
 import ctypes
 timer = ctypes.c_void_p()
@@ -37,6 +45,11 @@ for name in ('/proc/timer_list', '/proc/keys', '/dev/urandom', '/dev'): os.open(
     "the mappings of a child, and its own memory": CHILD + """
 files = [os.open(f'/proc/{name}', os.O_RDONLY) for name in (f'{child}/smaps', 'self/environ')]
 def check(): assert os.pread(files[0], 100, 0)"""}
+KEPT_BY_ROOT = {
+    "a mark for routing": """
+one = socket.socket()
+one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 5)
+def check(): assert one.getsockopt(socket.SOL_SOCKET, socket.SO_MARK) == 5"""}
 REFUSED = {
     "a file in /dev": ("file-in-dev", "os.open('/dev/state', os.O_CREAT)"),
     "a directory in /dev": ("file-in-dev", "os.mkdir('/dev/d'); os.chdir('/dev/d')"),
@@ -59,6 +72,10 @@ def python(text):
 def test_kept(case, text):
     there_and_back(case, usual(case), "python", python(text), SLEEP, user="1000:1000",
                    drop=["CAP_DAC_OVERRIDE", "CAP_FOWNER"])
+
+
+def test_kept_by_root(case, text):
+    there_and_back(case, usual(case), "python", python(text), SLEEP)
 
 
 def test_refused(case, code, text):
@@ -90,6 +107,8 @@ def test_deleted_name_in_a_restored_tmpfs(case):
 def cases():
     for name, text in KEPT.items():
         yield f"everyday: {name}", test_kept, text
+    for name, text in KEPT_BY_ROOT.items():
+        yield f"everyday: {name}", test_kept_by_root, text
     for name, (code, text) in REFUSED.items():
         yield f"everyday: refused: {name}", test_refused, code, text
     yield "everyday: a link in /dev", test_link_in_dev

@@ -81,7 +81,8 @@ static int check_file(const Criu__FileEntry *file, uint64_t capabilities, struct
     }
     if (file->inet_socket && file->inet_socket->options->mark) {
         what = "a socket with a mark for routing";
-        capability = CAP_NET_ADMIN;
+        /* Either one is enough (socket(7)). */
+        capability = capabilities >> CAP_NET_RAW & 1 ? CAP_NET_RAW : CAP_NET_ADMIN;
     }
     if (file->netlink_socket && receives_guarded_events(file->netlink_socket)) {
         what = "a netlink socket for events of the network";
