@@ -92,6 +92,7 @@ static const struct socket_option {
     {"IP_RECVTOS", IPPROTO_IP, 13, ANYWHERE},
     {"IP_PASSSEC", IPPROTO_IP, 18, ANYWHERE},
     {"IP_TRANSPARENT", IPPROTO_IP, 19, RAW},
+    {"IP_FREEBIND", IPPROTO_IP, 15, ANYWHERE}, /* after IP_TRANSPARENT */
     {"IP_RECVORIGDSTADDR", IPPROTO_IP, 20, ANYWHERE},
     {"IP_MINTTL", IPPROTO_IP, 21, ANYWHERE},
     {"IP_CHECKSUM", IPPROTO_IP, 23, ANYWHERE},
@@ -318,6 +319,13 @@ static bool is_computed_segment_size(const struct socket_option *option,
            (size < TCP_SEGMENT_MINIMUM || size > INT16_MAX);
 }
 
+/* Whether restoring one of `values` changes this option. Then even its default has to be saved. */
+static bool is_overwritten(const struct socket_option *option, const json_t *values)
+{
+    return (text_equal(option->name, "SO_PRIORITY") && json_object_get(values, "IP_TOS")) ||
+           (text_equal(option->name, "IP_FREEBIND") && json_object_get(values, "IP_TRANSPARENT"));
+}
+
 static void add_value(json_t *values, const char *name, const struct option_value *value)
 {
     CLEANUP(free_ptr) char *text = text_encode_hex(value->data, value->length);
@@ -333,9 +341,6 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
     bool connected = kind && is_connected(fd, kind);
 
     for (size_t i = 0; kind && i < OPTIONS; i++) {
-        /* Restoring IP_TOS changes SO_PRIORITY, so then even its default has to be saved. */
-        bool overwritten =
-            text_equal(options[i].name, "SO_PRIORITY") && json_object_get(values, "IP_TOS");
         struct option_value value;
 
         if (kind->default_values[i].length == 0 && options[i].use != UNSUPPORTED &&
@@ -347,7 +352,8 @@ static json_t *read_values(int fd, const struct socket_kind *kind, const char **
             continue;
         value = read_socket_option(fd, &options[i]);
         if (value.length == 0 ||
-            (!overwritten && is_same_value(&value, &kind->default_values[i])) ||
+            (!is_overwritten(&options[i], values) &&
+             is_same_value(&value, &kind->default_values[i])) ||
             is_computed_segment_size(&options[i], &value))
             continue;
         /* A value that fills the buffer may have been truncated. */

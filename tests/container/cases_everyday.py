@@ -46,6 +46,10 @@ for name in ('/proc/timer_list', '/proc/keys', '/dev/urandom', '/dev'): os.open(
 files = [os.open(f'/proc/{name}', os.O_RDONLY) for name in (f'{child}/smaps', 'self/environ')]
 def check(): assert os.pread(files[0], 100, 0)"""}
 KEPT_BY_ROOT = {
+    "a transparent proxy": """
+one = socket.socket()
+one.setsockopt(0, socket.IP_TRANSPARENT, 1); one.bind(('192.0.2.7', 80)); one.listen()
+def check(): assert one.getsockname()[0] == '192.0.2.7'""",
     "a mark for routing": """
 one = socket.socket()
 one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 5)

@@ -267,6 +267,7 @@ ROWS = [
     ("reserved_blocks", lost),
     ("flags_of_shared_file", lost),
     ("directory_of_process", kept),
+    ("transparent_listeners", kept),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

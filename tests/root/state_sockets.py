@@ -245,3 +245,12 @@ def unread_empty(_):
 def unread_urgent(_):
     KEPT.extend(socket.socketpair())
     call(libc.send, KEPT[0].fileno(), b"x", 1, int(socket.MSG_OOB))
+
+
+def transparent_listeners(_):
+    for family, address in ((socket.AF_INET, "192.0.2.7"), (socket.AF_INET6, "2001:db8::7")):
+        KEPT.append(socket.socket(family))
+        KEPT[-1].setsockopt(socket.IPPROTO_IP, socket.IP_TRANSPARENT, 1)
+        KEPT[-1].bind((address, 80))
+        KEPT[-1].listen()
+    return lambda: [(one.getsockname(), one.getsockopt(0, 15), one.getsockopt(0, 19)) for one in KEPT]

@@ -20,12 +20,29 @@ void freebind_begin(int images)
         addresses = records_open(images, FREEBIND_FILE, sizeof(struct sockaddr_in));
 }
 
-int freebind_save(int fd)
+bool freebind_is_option(int level, int option)
+{
+    return (level == IPPROTO_IP && option == IP_FREEBIND) ||
+           (level == IPPROTO_IPV6 && option == IPV6_FREEBIND);
+}
+
+static bool is_transparent(int fd)
+{
+    int on = 0;
+
+    return getsockopt(fd, IPPROTO_IP, IP_TRANSPARENT, &on, &(socklen_t){sizeof on}) == 0 && on;
+}
+
+int freebind_save(int fd, char *value)
 {
     struct sockaddr_in address = {0};
     socklen_t length = sizeof address;
 
-    if (directory < 0 || getsockname(fd, (struct sockaddr *)&address, &length) < 0 ||
+    if (directory < 0)
+        return 0;
+    if (is_transparent(fd))
+        *value = 1;
+    if (!*value || getsockname(fd, (struct sockaddr *)&address, &length) < 0 ||
         address.sin_family != AF_INET)
         return 0;
     return records_append(directory, FREEBIND_FILE, &file, &address, sizeof address);

@@ -222,9 +222,9 @@ EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *l
 {
     int r = mptcp_get_option(fd, level, option, value, length);
 
-    if (r < 0 || level != IPPROTO_IP || option != IP_FREEBIND || !*(char *)value)
+    if (r < 0 || !freebind_is_option(level, option))
         return r;
-    r = freebind_save(fd);
+    r = freebind_save(fd, value);
     if (r < 0)
         errno = -r;
     return r < 0 ? -1 : 0;
