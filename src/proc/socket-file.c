@@ -4,11 +4,13 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <linux/sockios.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -82,6 +84,17 @@ static bool is_search_finished(const struct socket_search *search, const struct 
            search->entries >= ENTRIES_MAXIMUM;
 }
 
+/* All hard links of a file are on the same file system. But an overlay of several file systems
+ * gives its directories another device than its files. */
+static bool may_have_link(int directory, const struct socket_file *file)
+{
+    struct statfs fs;
+    struct stat st;
+
+    return (fstat(directory, &st) == 0 && st.st_dev == file->device) ||
+           (fstatfs(directory, &fs) == 0 && fs.f_type == OVERLAYFS_SUPER_MAGIC);
+}
+
 static void search_below(struct socket_search *search, struct socket_file *file, const char *path,
                          unsigned depth) // NOLINT(misc-no-recursion)
 {
@@ -89,14 +102,12 @@ static void search_below(struct socket_search *search, struct socket_file *file,
     CLEANUP(close_directory) DIR *stream = fd < 0 ? NULL : fdopendir(fd);
     const char *slash = text_equal(path, "/") ? "" : "/";
     const struct dirent *entry;
-    struct stat st;
 
     if (!stream) {
         close_fd(&fd);
         return;
     }
-    /* All hard links of a file are on the same file system. */
-    if (fstat(fd, &st) < 0 || st.st_dev != file->device)
+    if (!may_have_link(fd, file))
         return;
     while (!is_search_finished(search, file) && (entry = readdir(stream))) {
         CLEANUP(free_ptr) char *name = NULL;

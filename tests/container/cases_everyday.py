@@ -19,6 +19,10 @@ import time
 child = os.fork() or time.sleep(1e6)
 """
 KEPT = {
+    "a socket that was linked to its name, as by supervisord": """
+server = socket.create_server('/tmp/s.7', family=socket.AF_UNIX)
+os.link('/tmp/s.7', '/tmp/s'); os.unlink('/tmp/s.7')
+def check(): socket.socket(socket.AF_UNIX).connect('/tmp/s'); server.accept()""",
     "socket options that need no capability": """
 import contextlib, struct
 one, values = socket.socket(type=socket.SOCK_DGRAM), {}
