@@ -268,6 +268,7 @@ ROWS = [
     ("flags_of_shared_file", lost),
     ("directory_of_process", kept),
     ("transparent_listeners", kept),
+    ("path_of_pipe", refused, "kernel-object"),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

@@ -246,3 +246,7 @@ def directory_of_process(_):
     fd = os.open("/proc/self", os.O_RDONLY | os.O_DIRECTORY)
     os.chdir("/proc/self")
     return lambda: ("status" in os.listdir(fd), "status" in os.listdir("."))
+
+
+def path_of_pipe(_):
+    os.open(f"/proc/self/fd/{os.pipe()[0]}", os.O_PATH)

@@ -139,6 +139,13 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
         if (text_starts_with(descriptor->target, "/secretmem"))
             refuse_kernel_object(inspection, inspected, descriptor->target, where);
         break;
+    case DESCRIPTOR_PIPE:
+    case DESCRIPTOR_SOCKET:
+        /* CRIU saves it as an ordinary descriptor, and can't restore it. */
+        if (descriptor->flags & O_PATH && descriptor->target[0] != '/')
+            finding_add(inspection, "kernel-object", PREFLIGHT_REFUSE, inspected->process, NULL,
+                        "%s is %s, opened with O_PATH", where, descriptor->target);
+        break;
     case DESCRIPTOR_INOTIFY:
         check_watches(inspection, inspected, descriptor);
         break;
