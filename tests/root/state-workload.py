@@ -10,6 +10,7 @@ import fcntl
 import mmap
 import os
 import select
+import resource
 import signal
 import struct
 import subprocess
@@ -129,6 +130,14 @@ def restrict(word, without_new_privileges=True):
 
 def landlock_files(_):
     restrict(FILES)
+
+
+def no_more_threads(_):
+    """As HAProxy does it."""
+    os.setuid(33)
+    call(libc.prctl, 38, 1, 0, 0, 0)  # PR_SET_NO_NEW_PRIVS
+    resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
+    return lambda: resource.getrlimit(resource.RLIMIT_NPROC)
 
 
 def landlock_network(_):

@@ -269,6 +269,8 @@ ROWS = [
     ("directory_of_process", kept),
     ("transparent_listeners", kept),
     ("path_of_pipe", refused, "kernel-object"),
+    ("no_more_threads", kept),
+    ("no_more_threads", reported, "landlock-unknown"),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]
