@@ -52,6 +52,22 @@ static bool is_stream(int socket)
     return getsockopt(socket, SOL_SOCKET, SO_TYPE, &type, &length) == 0 && type == SOCK_STREAM;
 }
 
+/* CRIU skips a queue whose first message is empty. It restores other messages through the peer, or
+ * through a new socket without a name. `events`: the result of poll(2). */
+static const char *find_unsaved_messages(int socket, short events)
+{
+    struct sockaddr_storage peer;
+    int waiting = 0;
+
+    if (!(events & POLLIN) || is_stream(socket) || ioctl(socket, FIONREAD, &waiting) < 0)
+        return NULL;
+    if (waiting == 0)
+        return events & POLLRDHUP ? NULL : "datagrams";
+    return getpeername(socket, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) < 0
+               ? "addresses of senders"
+               : NULL;
+}
+
 /* Names what waits in a file and CRIU does not save, or returns NULL. Nothing is consumed. */
 static const char *find_unsaved_input(const struct open_descriptor *open, int copy)
 {
@@ -69,8 +85,10 @@ static const char *find_unsaved_input(const struct open_descriptor *open, int co
     }
     if (is_socket(open) && poll(&question, 1, 0) > 0 && question.revents & (POLLERR | POLLPRI))
         return question.revents & POLLERR ? "errors" : "out-of-band data";
-    /* CRIU saves the messages in TCP, unix and netlink sockets. */
-    if (open->kind == FILE_KIND_UNIX_SOCKET || open->kind == FILE_KIND_NETLINK_SOCKET ||
+    if (open->kind == FILE_KIND_UNIX_SOCKET)
+        return find_unsaved_messages(copy, question.revents);
+    /* CRIU saves the messages in TCP and netlink sockets. */
+    if (open->kind == FILE_KIND_NETLINK_SOCKET ||
         (open->kind == FILE_KIND_INET_SOCKET && is_stream(copy)))
         return NULL;
     /* FIONREAD returns the length of the first datagram, which may be empty. */

@@ -271,6 +271,13 @@ ROWS = [
     ("path_of_pipe", refused, "kernel-object"),
     ("no_more_threads", kept),
     ("no_more_threads", reported, "landlock-unknown"),
+    ("empty_messages", kept),
+    ("empty_message_peeked", lost),
+    ("empty_message_first", reported, "unread-lost"),
+    ("sender_of_datagram", reported, "unread-lost"),
+    ("reset_stream", kept_after_failure),
+    ("reset_stream", reported, "unread-lost"),
+    ("reset_messages", refused, "unix-error-unread"),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

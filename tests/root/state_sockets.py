@@ -254,3 +254,57 @@ def transparent_listeners(_):
         KEPT[-1].bind((address, 80))
         KEPT[-1].listen()
     return lambda: [(one.getsockname(), one.getsockopt(0, 15), one.getsockopt(0, 19)) for one in KEPT]
+
+
+def empty_messages(_):
+    pairs = [socket.socketpair(type=kind) for kind in (socket.SOCK_DGRAM, socket.SOCK_SEQPACKET)]
+    messages = [b"one", b"", b"", b"two", b""]
+
+    def read_and_send_again():
+        for sender, receiver in pairs:
+            for message in messages:
+                assert receiver.recv(99, socket.MSG_DONTWAIT) == message
+            for message in messages:
+                sender.send(message)
+    for (sender, _), message in itertools.product(pairs, messages):
+        sender.send(message)
+    return read_and_send_again
+
+
+def empty_message_peeked(_):
+    KEPT.extend(socket.socketpair(type=socket.SOCK_SEQPACKET))
+    KEPT[0].send(b"")
+    KEPT[0].send(b"two")
+    return lambda: KEPT[1].recv(9, socket.MSG_PEEK)
+
+
+def empty_message_first(_):
+    KEPT.extend(socket.socketpair(type=socket.SOCK_DGRAM))
+    KEPT[0].send(b"")
+    KEPT[0].send(b"two")
+
+
+def sender_of_datagram(_):
+    KEPT.extend(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in range(2))
+    for one in KEPT:
+        one.bind("")
+    KEPT[0].sendto(b"x", KEPT[1].getsockname())
+
+
+def reset_with_data(kind):
+    one, peer = socket.socketpair(type=kind)
+    one.send(b"unread")
+    peer.send(b"answer")
+    peer.close()
+    question = select.poll()
+    question.register(one)
+    KEPT.append(one)
+    return lambda: question.poll(0)
+
+
+def reset_stream(_):
+    return reset_with_data(socket.SOCK_STREAM)
+
+
+def reset_messages(_):
+    return reset_with_data(socket.SOCK_SEQPACKET)

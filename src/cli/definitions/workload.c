@@ -124,7 +124,8 @@ const struct command run_definition = {
         "and no unwritten blocks. It gets another event for stopped children and for ready "
         "edge-triggered descriptors.\n\nSome state is invisible to other processes, and "
         "is lost without a warning: keys of the session keyring; SEM_UNDO adjustments; the right "
-        "to link an O_TMPFILE file; options of a socket within an unread message; a Landlock "
+        "to link an O_TMPFILE file; options of a socket within an unread message; empty messages "
+        "that were peeked at; a Landlock "
         "domain without no_new_privs; and keyrings, Landlock domains, NUMA policies and prctl "
         "settings that the first thread does not share. docs/state.md has the full list.",
     .options = run_options,

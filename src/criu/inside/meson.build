@@ -6,8 +6,8 @@ criu_inside_sources = [files('amx.c', 'breakpoints.c', 'bulk.c', 'calls.c', 'con
   'deferred-state.c', 'fifos.c', 'files.c', 'firewall.c', 'freebind.c', 'injected.c', 'inside.c',
   'kernel-cache.c', 'mptcp.c', 'names.c', 'own-proc.c', 'pagemap.c', 'peers.c', 'plugins.c', 'ptrace.c',
   'protection.c', 'records.c', 'reserve.c', 'rights.c', 'security-module.c', 'subreapers.c', 'syscalls.c',
-  'terminals.c', 'transport.c', 'vdso.c', '../../proc/reset-filter.c', '../../proc/terminal-queue.c'),
-  changed_texts, companion, tracee]
+  'terminals.c', 'transport.c', 'unix-queues.c', 'vdso.c', '../../proc/reset-filter.c',
+  '../../proc/terminal-queue.c'), changed_texts, companion, tracee]
 criu_inside = shared_module('criu-inside', criu_inside_sources,
   name_prefix: '',
   include_directories: source_dir,

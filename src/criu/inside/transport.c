@@ -15,6 +15,7 @@
 
 #include "criu/inside/forked-devices.h"
 #include "criu/inside/inside.h"
+#include "criu/inside/unix-queues.h"
 
 enum { SECRET_LENGTH = 4, PARTS_MAXIMUM = 4 };
 
@@ -127,7 +128,7 @@ EXPORTED ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
     struct msghdr whole;
 
     if (!is_transport_socket(message->msg_name, message->msg_namelen))
-        return syscall(SYS_sendmsg, fd, message, flags);
+        return unix_queue_send(fd, message, flags);
     if (!prepend_secret(message, secret, parts, &whole)) {
         errno = EMSGSIZE;
         return -1;
@@ -147,7 +148,8 @@ EXPORTED ssize_t recvmsg(int fd, struct msghdr *message, int flags)
 
     if (syscall(SYS_getsockname, fd, &own, &length) < 0 ||
         !is_transport_socket((const void *)&own, length)) {
-        received = syscall(SYS_recvmsg, fd, message, flags);
+        received = unix_queue_is_peek(flags) ? unix_queue_peek(fd, message, flags)
+                                             : syscall(SYS_recvmsg, fd, message, flags);
         if (received > 0)
             forked_devices_replace(fd, message);
         return received;
