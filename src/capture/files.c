@@ -135,8 +135,9 @@ static void read_file_identities(struct capture *capture, int root, const struct
         capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
 }
 
-static int check_restricted_files(const struct process_tree *tree, struct error *error)
+static int check_restricted_files(const struct capture_source *source, struct error *error)
 {
+    const struct process_tree *tree = &source->tree;
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < tree->count; i++) {
@@ -144,8 +145,8 @@ static int check_restricted_files(const struct process_tree *tree, struct error 
 
         (void)descriptor_table_read(tree->processes[i].pid, &table, NULL);
         for (size_t j = 0; r == 0 && j < table.count; j++) {
-            if (proc_file_is_restricted(&table.descriptors[j], &tree->processes[i],
-                                        &tree->processes[0]))
+            if (proc_file_is_restricted(&table.descriptors[j], &tree->processes[i], tree,
+                                        source->container != NULL))
                 r = error_set(error, "proc-file-restricted", 0, "Process %d has %s open",
                               (int)tree->processes[i].pid, table.descriptors[j].target);
         }
@@ -164,9 +165,9 @@ static int check_proc_files(const struct capture_source *source, const struct cr
     for (size_t i = 0; i < count; i++) {
         if (process_tree_has_inner_file(&source->tree, files[i].name))
             return error_set(error, "proc-file", 0, "A process has %s open", files[i].name);
-        restricted |= source->container && proc_file_may_be_restricted(files[i].name);
+        restricted |= proc_file_may_be_restricted(files[i].name);
     }
-    return restricted ? check_restricted_files(&source->tree, error) : 0;
+    return restricted ? check_restricted_files(source, error) : 0;
 }
 
 int capture_save_files(struct capture *capture, struct error *error)

@@ -59,6 +59,8 @@ one = socket.socket()
 one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 5)
 def check(): assert one.getsockopt(socket.SOL_SOCKET, socket.SO_MARK) == 5"""}
 REFUSED = {
+    "the descriptors of a child": ("proc-file-restricted", 
+        CHILD + "os.open(f'/proc/{child}/fdinfo', os.O_RDONLY)"),
     "a file in /dev": ("file-in-dev", "os.open('/dev/state', os.O_CREAT)"),
     "a directory in /dev": ("file-in-dev", "os.mkdir('/dev/d'); os.chdir('/dev/d')"),
     "a device in /dev": (

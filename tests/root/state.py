@@ -278,6 +278,7 @@ ROWS = [
     ("reset_stream", kept_after_failure),
     ("reset_stream", reported, "unread-lost"),
     ("reset_messages", refused, "unix-error-unread"),
+    ("memory_of_protected_child", refused, "proc-file-restricted"),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

@@ -250,3 +250,19 @@ def directory_of_process(_):
 
 def path_of_pipe(_):
     os.open(f"/proc/self/fd/{os.pipe()[0]}", os.O_PATH)
+
+
+def memory_of_protected_child(_):
+    """The child executes a program and then hides its memory, as ssh-agent does."""
+    os.setuid(33)
+    call(libc.prctl, 4, 1, 0, 0, 0)  # PR_SET_DUMPABLE
+    start, ready = os.pipe(), os.pipe()
+    child = os.fork()
+    if child == 0:
+        os.read(start[0], 1)
+        os.dup2(ready[1], 1)
+        os.execv("/usr/bin/python3", ["python3", "-uc", "import ctypes, signal; "
+                                      "print(ctypes.CDLL(None).prctl(4, 0)); signal.pause()"])
+    os.open(f"/proc/{child}/mem", os.O_RDWR)
+    os.write(start[1], b"x")
+    os.read(ready[0], 1)

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks files of a container that a copy could not have. It gets /dev and /proc from its target.
- */
+/* Checks files of a container that a copy could not have. It gets /dev from its target. */
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -9,7 +8,6 @@
 #include "basic/name-list.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
-#include "proc/restricted-files.h"
 
 /* OCI runtime specification, "/dev symbolic links" */
 static const char *const standard_links[] = {"fd", "stdin", "stdout", "stderr", "core", "ptmx"};
@@ -78,18 +76,6 @@ static void check_files_in_dev(struct inspection *inspection)
     }
 }
 
-static void check_files_in_proc(struct inspection *inspection, const struct inspected *inspected)
-{
-    for (size_t i = 0; i < inspected->descriptors.count; i++) {
-        const struct descriptor *descriptor = &inspected->descriptors.descriptors[i];
-
-        if (proc_file_is_restricted(descriptor, inspected->process,
-                                    inspection->processes[0].process))
-            finding_add(inspection, "proc-file-restricted", PREFLIGHT_REFUSE, inspected->process,
-                        NULL, "descriptor %d is %s", descriptor->fd, descriptor->target);
-    }
-}
-
 void check_container_files(struct inspection *inspection)
 {
     const struct error *reason = inspection->request->container_files;
@@ -99,6 +85,4 @@ void check_container_files(struct inspection *inspection)
     if (reason && reason->code)
         finding_add(inspection, reason->code, PREFLIGHT_REFUSE, NULL, NULL, "%s", reason->message);
     check_files_in_dev(inspection);
-    for (size_t i = 0; i < inspection->count; i++)
-        check_files_in_proc(inspection, &inspection->processes[i]);
 }

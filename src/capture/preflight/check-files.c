@@ -20,6 +20,7 @@
 #include "capture/preflight/inspection.h"
 #include "extra/kept-files.h"
 #include "extra/remap.h"
+#include "proc/restricted-files.h"
 #include "workload/supervisor.h"
 
 #define DELETED " (deleted)"
@@ -308,6 +309,10 @@ static void check_descriptor_file(struct inspection *inspection, const struct in
     (void)snprintf(file.where, sizeof file.where, "descriptor %d", descriptor->fd);
     (void)snprintf(file.link, sizeof file.link, "fd/%d", descriptor->fd);
     check_used_file(inspection, inspected, &file);
+    if (proc_file_is_restricted(descriptor, inspected->process, &inspection->tree,
+                                inspection->request->contained))
+        finding_add(inspection, "proc-file-restricted", PREFLIGHT_REFUSE, inspected->process, NULL,
+                    "%s is %s", file.where, file.path);
 }
 
 /* Reads the members of `file` that statx(2) returns for `file->link`. */
