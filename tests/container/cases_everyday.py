@@ -47,7 +47,8 @@ check = server.getsockname""",
     "a masked file and standard devices": """
 for name in ('/proc/timer_list', '/proc/keys', '/dev/urandom', '/dev'): os.open(name, os.O_RDONLY)""",
     "the mappings of a child, and its own memory": CHILD + """
-files = [os.open(f'/proc/{name}', os.O_RDONLY) for name in (f'{child}/smaps', 'self/environ')]
+files = [os.open(f'/proc/{name}', os.O_RDONLY)
+         for name in (f'{child}/smaps', f'{child}/task/{child}/maps', 'self/environ')]
 def check(): assert os.pread(files[0], 100, 0)"""}
 KEPT_BY_ROOT = {
     "a transparent proxy": """

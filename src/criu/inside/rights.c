@@ -237,6 +237,8 @@ static bool is_list_of_mappings(const char *path)
         return false;
     path += strlen("proc/");
     path += strspn(path, "0123456789");
+    if (strncmp(path, "/task/", strlen("/task/")) == 0)
+        path += strlen("/task/") + strspn(path + strlen("/task/"), "0123456789");
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcmp(path, names[i]) == 0)
             return true;
