@@ -19,6 +19,8 @@ import time
 child = os.fork() or time.sleep(1e6)
 """
 KEPT = {
+    "a deleted file in its own directory": """
+os.mkdir('/tmp/d', 0o700); os.open('/tmp/d', os.O_TMPFILE | os.O_RDWR)""",
     "a socket that was linked to its name, as by supervisord": """
 server = socket.create_server('/tmp/s.7', family=socket.AF_UNIX)
 os.link('/tmp/s.7', '/tmp/s'); os.unlink('/tmp/s.7')
@@ -60,6 +62,9 @@ one = socket.socket()
 one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 5)
 def check(): assert one.getsockopt(socket.SOL_SOCKET, socket.SO_MARK) == 5"""}
 REFUSED = {
+    "a deleted file behind a link": ("deleted-file-directory", """
+os.mkdir('/tmp/d'); os.open('/tmp/d', os.O_TMPFILE | os.O_RDWR)
+os.rmdir('/tmp/d'); os.symlink('/tmp', '/tmp/d')"""),
     "the descriptors of a child": ("proc-file-restricted", 
         CHILD + "os.open(f'/proc/{child}/fdinfo', os.O_RDONLY)"),
     "a file in /dev": ("file-in-dev", "os.open('/dev/state', os.O_CREAT)"),
@@ -95,6 +100,14 @@ def test_refused(case, code, text):
     counting.expect_count(1)
 
 
+def test_deleted_file_in_read_only_directory(case):
+    text = "os.mkdir('/tmp/d'); os.open('/tmp/d', os.O_TMPFILE | os.O_RDWR); os.chmod('/tmp/d', 0o555)"
+    source, counting = start(case, usual(case), "python", python(text), user="1000:1000",
+                             drop=["CAP_DAC_OVERRIDE", "CAP_FOWNER"])
+    case.product.refused("deleted-file-directory", "checkpoint", "--pid", source.pid, "--id", "one")
+    counting.expect_count(1)
+
+
 def test_link_in_dev(case):
     source, _ = start(case, usual(case), "python", python("os.symlink('a', '/dev/mine')"))
     done = case.product.call("checkpoint", "--pid", source.pid, "--id", "one")
@@ -122,6 +135,7 @@ def cases():
         yield f"everyday: {name}", test_kept_by_root, text
     for name, (code, text) in REFUSED.items():
         yield f"everyday: refused: {name}", test_refused, code, text
+    yield "everyday: refused: a read-only directory", test_deleted_file_in_read_only_directory
     yield "everyday: a link in /dev", test_link_in_dev
     yield "everyday: /dev/tty is open", test_controlling_terminal
     yield "everyday: a deleted name in a restored tmpfs", test_deleted_name_in_a_restored_tmpfs

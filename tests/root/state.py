@@ -279,6 +279,7 @@ ROWS = [
     ("reset_stream", reported, "unread-lost"),
     ("reset_messages", refused, "unix-error-unread"),
     ("memory_of_protected_child", refused, "proc-file-restricted"),
+    ("replaced_directory", refused, "deleted-file-directory"),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

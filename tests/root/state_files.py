@@ -266,3 +266,10 @@ def memory_of_protected_child(_):
     os.open(f"/proc/{child}/mem", os.O_RDWR)
     os.write(start[1], b"x")
     os.read(ready[0], 1)
+
+
+def replaced_directory(directory):
+    os.mkdir(f"{directory}/d")
+    os.open(f"{directory}/d", os.O_TMPFILE | os.O_RDWR)
+    os.rmdir(f"{directory}/d")
+    os.mknod(f"{directory}/d")

@@ -211,14 +211,14 @@ static bool is_saved_with_tree(const struct inspection *inspection, const char *
            (inspection->request->private_shm && text_starts_with(path, "/dev/shm/"));
 }
 
-/* Several processes may have the file open; one finding is enough. */
-static bool was_temporary_file_checked(struct inspection *inspection, const char *path)
+/* Adds a path to a set. Several processes may have a file open; one finding is enough. */
+static bool was_path_seen(json_t **set, const char *path)
 {
-    if (!inspection->temporary_files)
-        inspection->temporary_files = json_object();
-    if (json_object_get(inspection->temporary_files, path))
+    if (!*set)
+        *set = json_object();
+    if (json_object_get(*set, path))
         return true;
-    (void)json_object_set_new_nocheck(inspection->temporary_files, path, json_true());
+    (void)json_object_set_new_nocheck(*set, path, json_true());
     return false;
 }
 
@@ -233,7 +233,7 @@ static void check_temporary(struct inspection *inspection, const struct inspecte
 
     if (file->deleted || !kept_file_is_temporary(file->path, mounts) ||
         is_saved_with_tree(inspection, file->path) ||
-        was_temporary_file_checked(inspection, file->path))
+        was_path_seen(&inspection->temporary_files, file->path))
         return;
     if (file->directory) {
         directory = open_in_process_root(inspected, file->path, O_RDONLY | O_DIRECTORY);
@@ -250,6 +250,15 @@ static void check_temporary(struct inspection *inspection, const struct inspecte
     else
         finding_add(inspection, "temporary-file-large", PREFLIGHT_WARN, inspected->process, NULL,
                     "%s is %s, of %s", file->where, file->path, size);
+}
+
+/* The check may need a child process, and a program may have thousands of deleted files. */
+static bool was_directory_checked(struct inspection *inspection, const char *path)
+{
+    CLEANUP(free_ptr) char *directory = text_copy(path);
+
+    *strrchr(directory, '/') = 0;
+    return was_path_seen(&inspection->deleted_directories, directory);
 }
 
 static void check_used_file(struct inspection *inspection, const struct inspected *inspected,
@@ -269,6 +278,9 @@ static void check_used_file(struct inspection *inspection, const struct inspecte
     check_temporary(inspection, inspected, file);
     if (file->deleted && !file->directory)
         check_deleted(inspection, inspected, file);
+    if (file->deleted && file->links == 0 && !text_starts_with(file->path, "/proc/") &&
+        has_plain_root(inspected) && !was_directory_checked(inspection, file->path))
+        check_deleted_directory(inspection, inspected, file->where, file->path);
 }
 
 /* Reports files that may change after the snapshot. CRIU compares the size of every file that it

@@ -26,6 +26,7 @@ void inspection_done(struct inspection *inspection)
     socket_table_done(&inspection->sockets);
     free(inspection->socket_inodes);
     json_decref(inspection->temporary_files);
+    json_decref(inspection->deleted_directories);
     process_tree_done(&inspection->tree);
     preflight_report_done(&inspection->report);
     *inspection = (struct inspection){0};

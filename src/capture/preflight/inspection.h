@@ -47,8 +47,9 @@ struct inspection {
     struct inspected_inode *socket_inodes;
     size_t socket_count;
 
-    json_t *temporary_files;  /* temporary files that were checked, by path */
-    uint64_t temporary_bytes; /* their size on disk */
+    json_t *temporary_files;     /* temporary files that were checked, by path */
+    uint64_t temporary_bytes;    /* their size on disk */
+    json_t *deleted_directories; /* directories of deleted files that were checked */
 };
 
 /* Reads the tree. The caller frees `ret` with inspection_done(), also after a failure. */
@@ -103,6 +104,11 @@ void check_space(struct inspection *inspection);
 /* Refuses write leases, and returns whether there are any. Then no other check may run: some open
  * files of the tree, and the kernel would signal the owner of the lease. */
 bool refuse_write_leases(struct inspection *inspection);
+
+/* Refuses a deleted file that a restore could not create in its directory. `where` says how the
+ * process uses it, such as "descriptor 3". */
+void check_deleted_directory(struct inspection *inspection, const struct inspected *inspected,
+                             const char *where, const char *path);
 
 /* Returns whether a container has created a file in its /dev. `mount`: the id of its mount. */
 bool is_own_file_in_dev(const struct inspection *inspection, int mount, uint64_t inode);
