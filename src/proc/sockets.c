@@ -141,6 +141,37 @@ static void copy_address(uint8_t to[16], int family, const void *from)
     }
 }
 
+typedef void socket_attribute_setter(struct socket_entry *entry, unsigned type, const void *data,
+                                     size_t length);
+
+/* Passes each attribute (rtnetlink(3)) that follows a message to `set`. */
+static void read_socket_attributes(const uint8_t *next, size_t length, socket_attribute_setter *set,
+                                   struct socket_entry *entry)
+{
+    while (length >= sizeof(struct rtattr)) {
+        struct rtattr attribute;
+        size_t whole;
+
+        memcpy(&attribute, next, sizeof attribute);
+        if (attribute.rta_len < sizeof attribute || attribute.rta_len > length)
+            break;
+        set(entry, attribute.rta_type, next + sizeof attribute,
+            attribute.rta_len - sizeof attribute);
+        whole = RTA_ALIGN((size_t)attribute.rta_len);
+        if (whole > length)
+            break;
+        next += whole;
+        length -= whole;
+    }
+}
+
+static void set_inet_attribute(struct socket_entry *entry, unsigned type, const void *data,
+                               size_t length)
+{
+    (void)data;
+    entry->has_md5_keys |= type == INET_DIAG_MD5SIG && length > 0;
+}
+
 static int add_inet_message(const void *data, size_t length, int type, struct socket_table *table)
 {
     struct inet_diag_msg message;
@@ -160,6 +191,8 @@ static int add_inet_message(const void *data, size_t length, int type, struct so
     copy_address(entry.remote, entry.family, message.id.idiag_dst);
     entry.local_port = ntohs(message.id.idiag_sport);
     entry.remote_port = ntohs(message.id.idiag_dport);
+    read_socket_attributes((const uint8_t *)data + sizeof message, length - sizeof message,
+                           set_inet_attribute, &entry);
     return table_add(table, &entry);
 }
 
@@ -216,7 +249,6 @@ static int add_unix_message(const void *data, size_t length, struct socket_table
 {
     struct unix_diag_msg message;
     struct socket_entry entry = {.family = AF_UNIX};
-    const uint8_t *next = data;
 
     if (length < sizeof message)
         return -EBADMSG;
@@ -224,23 +256,8 @@ static int add_unix_message(const void *data, size_t length, struct socket_table
     entry.type = message.udiag_type;
     entry.state = message.udiag_state;
     entry.inode = message.udiag_ino;
-    next += sizeof message;
-    length -= sizeof message;
-    while (length >= sizeof(struct rtattr)) {
-        struct rtattr attribute;
-        size_t whole;
-
-        memcpy(&attribute, next, sizeof attribute);
-        if (attribute.rta_len < sizeof attribute || attribute.rta_len > length)
-            break;
-        set_unix_attribute(&entry, attribute.rta_type, next + sizeof attribute,
-                           attribute.rta_len - sizeof attribute);
-        whole = RTA_ALIGN((size_t)attribute.rta_len);
-        if (whole > length)
-            break;
-        next += whole;
-        length -= whole;
-    }
+    read_socket_attributes((const uint8_t *)data + sizeof message, length - sizeof message,
+                           set_unix_attribute, &entry);
     return table_add(table, &entry);
 }
 
@@ -343,6 +360,8 @@ static int dump_inet(int netlink, int family, int type, struct socket_table *tab
     struct inet_diag_req_v2 request = {
         .sdiag_family = (uint8_t)family,
         .sdiag_protocol = type == SOCK_STREAM ? IPPROTO_TCP : IPPROTO_UDP,
+        /* The kernel adds the keys of TCP_MD5SIG to this extension. */
+        .idiag_ext = type == SOCK_STREAM ? 1 << (INET_DIAG_INFO - 1) : 0,
         .idiag_states = ~(1U << SOCKET_TIME_WAIT), /* these belong to no process any more */
     };
     int r = request_dump(netlink, &request, sizeof request);

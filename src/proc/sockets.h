@@ -39,6 +39,7 @@ struct socket_entry {
     /* AF_INET and AF_INET6. IPv4 addresses are mapped to IPv6 (::ffff:a.b.c.d). */
     uint8_t local[16], remote[16];
     uint16_t local_port, remote_port;
+    bool has_md5_keys; /* TCP_MD5SIG; only known with CAP_NET_ADMIN */
 
     /* AF_UNIX */
     uint32_t peer;     /* inode of the peer; 0: not connected, or unknown */

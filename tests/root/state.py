@@ -280,6 +280,7 @@ ROWS = [
     ("reset_messages", refused, "unix-error-unread"),
     ("memory_of_protected_child", refused, "proc-file-restricted"),
     ("replaced_directory", refused, "deleted-file-directory"),
+    ("signed_segments", refused, "socket-option"),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

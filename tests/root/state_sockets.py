@@ -308,3 +308,12 @@ def reset_stream(_):
 
 def reset_messages(_):
     return reset_with_data(socket.SOCK_SEQPACKET)
+
+
+def signed_segments(_):
+    peer = struct.pack("HH4s120x", socket.AF_INET, 0, socket.inet_aton("127.0.0.1"))
+    KEPT.append(socket.create_server(("127.0.0.1", 0)))
+    try:
+        KEPT[0].setsockopt(socket.IPPROTO_TCP, 14, peer + struct.pack("BBHi80s", 0, 0, 3, 0, b"key"))
+    except OSError as error:
+        raise Unavailable("this kernel has no TCP_MD5SIG") from error

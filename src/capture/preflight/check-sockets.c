@@ -207,6 +207,12 @@ static void check_tcp(struct inspection *inspection, const struct inspected_inod
 
     if (entry->state == SOCKET_CLOSED)
         return;
+    /* A restored listener would accept clients without a key. */
+    if (entry->has_md5_keys)
+        finding_add(inspection, "socket-option", PREFLIGHT_REFUSE,
+                    socket_owner_process(inspection, found), NULL,
+                    "descriptor %d is a socket with TCP_MD5SIG",
+                    socket_descriptor(inspection, found)->fd);
     if (entry->state != SOCKET_LISTENING) {
         check_connection(inspection, found, entry);
         return;
