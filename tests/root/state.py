@@ -281,6 +281,8 @@ ROWS = [
     ("memory_of_protected_child", refused, "proc-file-restricted"),
     ("replaced_directory", refused, "deleted-file-directory"),
     ("signed_segments", refused, "socket-option"),
+    ("waiting_write", reported, "write-interrupted"),
+    ("waiting_for_events", lost),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

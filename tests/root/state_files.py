@@ -273,3 +273,20 @@ def replaced_directory(directory):
     os.open(f"{directory}/d", os.O_TMPFILE | os.O_RDWR)
     os.rmdir(f"{directory}/d")
     os.mknod(f"{directory}/d")
+
+
+def waiting_write(_):
+    read, write = os.pipe()
+    threading.Thread(target=os.write, args=(write, bytes(1 << 20)), daemon=True).start()
+    os.read(read, 1)
+    time.sleep(0.1)
+
+
+def waiting_for_events(_):
+    results, epoll = [], libc.epoll_create1(0)
+
+    def wait():
+        results.append(libc.epoll_wait(epoll, ctypes.create_string_buffer(12), 1, -1))
+    threading.Thread(target=wait, daemon=True).start()
+    time.sleep(0.1)
+    return lambda: time.sleep(0.5) or list(results)

@@ -81,6 +81,7 @@ void finding_add(struct inspection *inspection, const char *code, enum preflight
 void check_machine(struct inspection *inspection);
 void check_processes(struct inspection *inspection);
 void check_threads(struct inspection *inspection);
+void check_writes(struct inspection *inspection);
 void check_limits(struct inspection *inspection);
 void check_container_end(struct inspection *inspection);
 void check_container_files(struct inspection *inspection);
