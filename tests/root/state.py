@@ -283,6 +283,9 @@ ROWS = [
     ("signed_segments", refused, "socket-option"),
     ("waiting_write", reported, "write-interrupted"),
     ("waiting_for_events", lost),
+    ("choice_of_listener", lost),
+    ("taken_one_shot", lost),
+    ("mode_of_socket", lost),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

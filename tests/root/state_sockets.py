@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The kinds of state-workload.py that have sockets."""
 import contextlib
+import ctypes
 import itertools
 import os
 import select
@@ -317,3 +318,32 @@ def signed_segments(_):
         KEPT[0].setsockopt(socket.IPPROTO_TCP, 14, peer + struct.pack("BBHi80s", 0, 0, 3, 0, b"key"))
     except OSError as error:
         raise Unavailable("this kernel has no TCP_MD5SIG") from error
+
+
+def choice_of_listener(_):
+    """A filter that always chooses the second listener (SO_ATTACH_REUSEPORT_CBPF)."""
+    KEPT.extend(socket.create_server(("127.0.0.1", 7000), reuse_port=True) for _ in range(2))
+    program = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 1))
+    KEPT[0].setsockopt(socket.SOL_SOCKET, 51, struct.pack("HP", 1, ctypes.addressof(program)))
+
+    def connect():
+        with socket.create_connection(("127.0.0.1", 7000)):
+            chosen = select.select(KEPT, [], [])[0][0]
+            chosen.accept()[0].close()
+        return KEPT.index(chosen)
+    return lambda: {connect() for _ in range(40)}
+
+
+def taken_one_shot(_):
+    epoll, (one, peer) = select.epoll(), socket.socketpair()
+    epoll.register(one, select.EPOLLIN | select.EPOLLONESHOT)
+    peer.close()
+    epoll.poll(0)
+    KEPT.append(one)
+    return lambda: epoll.poll(0)
+
+
+def mode_of_socket(_):
+    KEPT.append(socket.socket())
+    os.fchmod(KEPT[0].fileno(), 0o600)
+    return lambda: os.fstat(KEPT[0].fileno()).st_mode

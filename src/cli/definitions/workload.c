@@ -121,13 +121,16 @@ const struct command run_definition = {
         "Everything after its name is passed to the program.\n\nA restored program gets a new "
         "start time, processor clocks, control group, security labels and key for TCP Fast Open, "
         "and the current mounts of the machine. Its files in /dev/shm have no flags of chattr(1) "
-        "and no unwritten blocks. It gets another event for stopped children and for ready "
-        "edge-triggered descriptors.\n\nSome state is invisible to other processes, and "
-        "is lost without a warning: keys of the session keyring; SEM_UNDO adjustments; the right "
-        "to link an O_TMPFILE file; options of a socket within an unread message; empty messages "
-        "that were peeked at; a Landlock "
-        "domain without no_new_privs; and keyrings, Landlock domains, NUMA policies and prctl "
-        "settings that the first thread does not share. docs/state.md has the full list.",
+        "and no unwritten blocks. Its pipes, sockets and memory files have new times, the first "
+        "two "
+        "also new modes. It gets another event for stopped children and for ready edge-triggered "
+        "or one-shot descriptors. Some system calls fail with EINTR, as after SIGSTOP.\n\nSome "
+        "state is invisible to other processes, and is lost without a warning: keys of the session "
+        "keyring; SEM_UNDO adjustments; the right to link an O_TMPFILE file; options of a socket "
+        "within an unread message; empty messages that were peeked at; BPF programs for "
+        "SO_REUSEPORT; a Landlock domain without no_new_privs; and keyrings, Landlock domains, "
+        "NUMA policies and prctl settings that the first thread does not share. docs/state.md has "
+        "the full list.",
     .options = run_options,
     .operand = {.name = "COMMAND",
                 .minimum = 1,
