@@ -2,6 +2,7 @@
 #include "cli/invocation.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -484,4 +485,11 @@ double option_seconds(const struct invocation *invocation, const char *name)
     if (!value->given)
         value_default(value, &number, &seconds);
     return seconds;
+}
+
+unsigned option_whole_seconds(const struct invocation *invocation, const char *name)
+{
+    double seconds = option_seconds(invocation, name) + 0.999;
+
+    return seconds < INT_MAX ? (unsigned)seconds : INT_MAX;
 }

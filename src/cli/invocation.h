@@ -91,3 +91,6 @@ uint64_t option_number(const struct invocation *invocation, const char *name);
 
 /* VALUE_DURATION: the value, else the default, else 0. */
 double option_seconds(const struct invocation *invocation, const char *name);
+
+/* The same, rounded up. Longer times than INT_MAX seconds, or 68 years, are shortened to that. */
+unsigned option_whole_seconds(const struct invocation *invocation, const char *name);

@@ -162,6 +162,15 @@ def test_pin_ends_in_time(folder):
     wait_until(lambda: bytes_after_eviction(path) < BYTES // 2, "the end of the lock")
 
 
+def test_pin_for_more_seconds_than_32_bits_hold(folder):
+    path = make_snapshot(folder)
+    snapshotctl(folder, "prefetch", "web", "--pin", str(1 << 32))
+    try:
+        assert locked_kib(path) == BYTES >> 10
+    finally:
+        snapshotctl(folder, "delete", "web")
+
+
 def test_reports_a_missing_snapshot(folder):
     """A snapshot that does not exist is reported in an event of the pod"""
     with api_server("other") as server, agent(folder, server):

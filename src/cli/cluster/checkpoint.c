@@ -27,7 +27,7 @@ static int save_pod(const struct invocation *invocation, const struct cluster *c
         .seccomp_profile = cluster_seccomp(invocation),
         .gpu_library_image = option_text(invocation, "gpu-library"),
         .readiness = cluster_readiness(invocation),
-        .timeout_sec = (unsigned)(option_seconds(invocation, "timeout") + 0.999)};
+        .timeout_sec = option_whole_seconds(invocation, "timeout")};
     CLEANUP(free_ptr) char *location = NULL;
     json_auto_t *job = pod_checkpoint_job(&checkpoint, error);
     int r = job ? pod_checkpoint_run(cluster->client, &checkpoint, job, invocation->reporter, error)

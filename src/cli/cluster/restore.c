@@ -71,8 +71,7 @@ int command_restore_pod(const struct invocation *invocation, struct error *error
     shape.containers = (const char *const *)containers;
     r = request_restore(invocation, &cluster, &shape, &pod, error);
     if (r == 0 && waits)
-        r = pod_restore_wait(cluster.client, pod,
-                             (unsigned)(option_seconds(invocation, "timeout") + 0.999),
+        r = pod_restore_wait(cluster.client, pod, option_whole_seconds(invocation, "timeout"),
                              invocation->reporter, error);
     if (r < 0)
         return r;

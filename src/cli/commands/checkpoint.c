@@ -46,7 +46,7 @@ int command_checkpoint(const struct invocation *invocation, struct error *error)
     request.store = store;
     request.id = option_text(invocation, "id");
     /* Rounded up, because 0 would select the default. */
-    request.timeout_seconds = (unsigned)(option_seconds(invocation, "timeout") + 0.999);
+    request.timeout_seconds = option_whole_seconds(invocation, "timeout");
     /* src/capture is a lower layer than src/restore, so it can't call the rehearsal directly. */
     request.rehearse = option_flag(invocation, "rehearse") ? restore_rehearse : NULL;
     request.keep_logs = option_flag(invocation, "keep-logs");

@@ -21,7 +21,7 @@ int command_prefetch(const struct invocation *invocation, struct error *error)
     CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
     CLEANUP(free_ptr) char *bytes = NULL, *time = NULL;
     const struct progress progress = phases_progress(invocation->reporter);
-    unsigned pin_seconds = (unsigned)(option_seconds(invocation, "pin") + 0.999);
+    unsigned pin_seconds = option_whole_seconds(invocation, "pin");
     uint64_t start = clock_now_usec();
     double seconds;
     int r = invocation_open_snapshot(invocation, &store, &snapshot, error);

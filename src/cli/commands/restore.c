@@ -108,7 +108,7 @@ static struct restore_options options_of(const struct invocation *invocation, st
         .tcp = text_equal(tcp, "close") ? TCP_CLOSE : TCP_KEEP,
         .skip_verify = option_flag(invocation, "no-verify"),
         /* Rounded up, because 0 would mean no limit. */
-        .timeout_seconds = (unsigned)(option_seconds(invocation, "timeout") + 0.999),
+        .timeout_seconds = option_whole_seconds(invocation, "timeout"),
         .logs = option_text(invocation, "logs"),
         .criu_log = option_text(invocation, "criu-log"),
         .log_level = log_level_of(invocation),

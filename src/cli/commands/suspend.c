@@ -34,7 +34,7 @@ int command_suspend(const struct invocation *invocation, struct error *error)
         .name = operand_at(invocation, 0),
         .pid = (pid_t)option_number(invocation, "pid"),
         .directory = option_text(invocation, "to"),
-        .timeout_seconds = (unsigned)(option_seconds(invocation, "timeout") + 0.999),
+        .timeout_seconds = option_whole_seconds(invocation, "timeout"),
         .reporter = invocation->reporter,
     };
     struct suspend_result result = {0};
