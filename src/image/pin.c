@@ -106,6 +106,10 @@ int snapshot_pin(const struct snapshot *snapshot, unsigned seconds, unsigned per
         r = interrupt_check(error);
     if (r < 0)
         return r;
+    if (result == -ECHILD)
+        return error_set(error, "prefetch-pin", 0,
+                         "The process that locks %s@%s was killed, probably at a memory limit",
+                         snapshot_id(snapshot), snapshot_version(snapshot));
     if (result < 0)
         return error_set(error, "prefetch-pin", result, "Can't lock %s@%s in memory",
                          snapshot_id(snapshot), snapshot_version(snapshot));
