@@ -461,6 +461,19 @@ def test_a_checkpoint_is_stopped_and_continued(product):
         equal((running.wait(60), running.stderr.read().count(b"code:")), (0, 0))
 
 
+def test_ctrl_z_does_not_keep_the_source_frozen(product):
+    start(product)
+    command = [SNAPSHOTCTL, "--root", product.root, "checkpoint", "w"]
+    with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": "capture-frozen:stop"},
+                          stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as running:
+        try:
+            wait_until(lambda: "(stopped)" in read(f"/proc/{running.pid}/status"), "the end of the dump")
+            ignored = re.search(r"SigIgn:\s(\w+)", read(f"/proc/{running.pid}/status"))[1]
+        finally:
+            os.kill(running.pid, signal.SIGCONT)
+    equal((int(ignored, 16) >> signal.SIGTSTP - 1 & 1, running.returncode), (1, 0))
+
+
 WAITING_CLIENT = """
 import signal, socket
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])

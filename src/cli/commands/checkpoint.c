@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -75,6 +76,9 @@ int command_checkpoint(const struct invocation *invocation, struct error *error)
         request.id = container_choice_id(&choice);
     /* From here on, a signal must undo the checkpoint instead of ending the program. */
     interrupt_catch();
+    /* Ctrl-Z would keep the source frozen without a time limit. Helpers inherit this. */
+    (void)signal(SIGTSTP, SIG_IGN);
+    (void)signal(SIGTTOU, SIG_IGN);
     r = capture_run(&request, &result, error);
     container_choice_done(&choice);
     if (r < 0)
