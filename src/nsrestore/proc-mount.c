@@ -203,7 +203,9 @@ int target_mount_proc(const struct target *target, pid_t first, bool replaces, b
     if (pid_namespace < 0)
         return error_set(error, "process-gone", errno, "There is no process %d", (int)first);
     r = child_run(0, enter_and_mount, &request);
-    return r == 0 ? 0 : error_set(error, "mount-proc", r, "Could not mount /proc in the target");
+    return r == 0 ? 0
+                  : error_set(error, r == -EAGAIN ? "limit-tasks" : "mount-proc", r,
+                              "Could not mount /proc in the target");
 }
 
 int target_protect_settings(const struct target *target, struct error *error)

@@ -190,6 +190,29 @@ uint64_t cgroup_memory_left(void)
     return least;
 }
 
+uint64_t cgroup_tasks_left(pid_t pid)
+{
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid), *text = NULL;
+    char *cursor, *line;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0 ||
+        mount_table_read(getpid(), &mounts, NULL) < 0)
+        return UINT64_MAX;
+    for (cursor = text; (line = parse_line(&cursor));) {
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+        uint64_t limit =
+            directory ? read_cgroup_number(directory, "pids.max", UINT64_MAX) : UINT64_MAX;
+        uint64_t used;
+
+        if (limit == UINT64_MAX)
+            continue;
+        used = read_cgroup_number(directory, "pids.current", 0);
+        return used < limit ? limit - used : 0;
+    }
+    return UINT64_MAX;
+}
+
 static char *find_limit_in(const char *directory)
 {
     static const char *const names[] = {"memory.max", "memory.high", "cpu.max",

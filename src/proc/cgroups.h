@@ -19,6 +19,10 @@ char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
  * control groups, or of a parent group, is reached. UINT64_MAX: there is no limit. */
 uint64_t cgroup_memory_left(void);
 
+/* Returns how many more processes and threads the control group of a process permits (pids.max).
+ * Its parent groups don't count. UINT64_MAX: there is no limit. */
+uint64_t cgroup_tasks_left(pid_t pid);
+
 /* Returns the path of a file that limits the memory or the processor time of a process, in a
  * control group or parent group that this process is not in. The caller frees it. NULL: no such
  * limit. */

@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """What common programs do in a container, also as a user without capabilities."""
+import os
+import pathlib
+
+import bed
 from cases_shapes import COUNTER, start, there_and_back, usual
 
-from harness import contains
+from harness import contains, read
 
 SLEEP = ["sleep", "1000000"]
 COUNT = """
@@ -108,6 +112,27 @@ def test_deleted_file_in_read_only_directory(case):
     counting.expect_count(1)
 
 
+def limit_tasks(container, number):
+    groups = dict(line.split(":", 2)[1:] for line in read(f"/proc/{container.pid}/cgroup").splitlines())
+    path = f"/sys/fs/cgroup/pids{groups['pids']}" if "pids" in groups else f"/sys/fs/cgroup{groups['']}"
+    if not os.path.exists(f"{path}/pids.max"):
+        raise bed.Unavailable("containers have no limit of processes here")
+    pathlib.Path(path, "pids.max").write_text(str(number))
+
+
+def test_limit_of_tasks(case):
+    """A target with the same limit says why it fails, and another one works."""
+    text = "import threading, time\nfor _ in range(19): threading.Thread(target=time.sleep, args=[1e6]).start()"
+    source, _ = start(case, usual(case), "python", python(text))
+    limit_tasks(source, 20)
+    contains(case.product.call("checkpoint", "--pid", source.pid, "--id", "one").errors, "[limit-tasks]")
+    target = case.target(usual(case), "python", SLEEP)
+    limit_tasks(target, 20)
+    case.product.refused("limit-tasks", "restore", "one", "--container-pid", target.pid)
+    limit_tasks(target, 28)
+    case.restore_counting(target).expect_count(1)
+
+
 def test_link_in_dev(case):
     source, _ = start(case, usual(case), "python", python("os.symlink('a', '/dev/mine')"))
     done = case.product.call("checkpoint", "--pid", source.pid, "--id", "one")
@@ -136,6 +161,7 @@ def cases():
     for name, (code, text) in REFUSED.items():
         yield f"everyday: refused: {name}", test_refused, code, text
     yield "everyday: refused: a read-only directory", test_deleted_file_in_read_only_directory
+    yield "everyday: at the limit of processes", test_limit_of_tasks
     yield "everyday: a link in /dev", test_link_in_dev
     yield "everyday: /dev/tty is open", test_controlling_terminal
     yield "everyday: a deleted name in a restored tmpfs", test_deleted_name_in_a_restored_tmpfs

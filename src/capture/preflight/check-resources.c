@@ -60,6 +60,19 @@ static void check_control_groups(struct inspection *inspection)
                     "the limit in %s will not apply to a copy", limit);
 }
 
+/* During a restore, the target also has its own first process, CRIU and their helpers. */
+static void check_task_limit(struct inspection *inspection)
+{
+    enum { RESTORE_TASKS = 8 };
+    uint64_t left = cgroup_tasks_left(inspection->processes[0].process->pid);
+
+    if (left < RESTORE_TASKS)
+        finding_add(inspection, "limit-tasks", PREFLIGHT_WARN, NULL, NULL,
+                    "the container may start only %u more processes or threads, so its target "
+                    "needs a higher limit",
+                    (unsigned)left);
+}
+
 /* numa_maps shows the policy of the process for each mapping that has none of its own (numa(7)). */
 static bool has_several_policies(const struct inspected *inspected)
 {
@@ -94,5 +107,7 @@ void check_resources(struct inspection *inspection)
 {
     if (inspection->count > 0)
         check_control_groups(inspection);
+    if (inspection->count > 0 && inspection->request->contained)
+        check_task_limit(inspection);
     check_memory_policies(inspection);
 }

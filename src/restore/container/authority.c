@@ -21,6 +21,7 @@
 #include "criu/images/check-namespaces.h"
 #include "criu/images/credentials.h"
 #include "criu/images/images.h"
+#include "proc/cgroups.h"
 #include "proc/process.h"
 #include "proc/tree.h"
 #include "restore/container/limits.h"
@@ -197,6 +198,19 @@ static int check_deleted_files(const struct container_restore *restore, struct e
     return r;
 }
 
+static int check_room_for_threads(const struct container_restore *restore, size_t threads,
+                                  struct error *error)
+{
+    enum { LEAST_HELPERS = 4 }; /* CRIU and the processes around it */
+    uint64_t left = cgroup_tasks_left(restore->target.pid);
+
+    if (left >= threads + LEAST_HELPERS)
+        return 0;
+    return error_set(error, "limit-tasks", 0,
+                     "The snapshot has %zu threads, and the target may start only %u more", threads,
+                     (unsigned)left);
+}
+
 /* The images are untrusted, and CRIU works with more rights than the target. So this checks
  * everything that CRIU would create or open, and not only the rights of the threads. */
 int target_check_images(struct container_restore *restore, struct error *error)
@@ -211,6 +225,8 @@ int target_check_images(struct container_restore *restore, struct error *error)
         r = criu_images_check_removed(images, error);
     if (r == 0)
         r = criu_threads_read(images, &all, error);
+    if (r == 0)
+        r = check_room_for_threads(restore, all.count, error);
 
     restore->all_in_groups = r == 0;
     for (size_t i = 0; r == 0 && i < all.count; i++) {
