@@ -596,6 +596,8 @@ static int capture_once(const struct capture_request *request, bool may_repeat,
         capture_group_abort(&capture, &failure);
     }
     *ret_retry = r < 0 && may_repeat && capture_failure_is_transient(&capture, &failure);
+    if (*ret_retry) /* or the phases of the next attempt would count as parts of this one */
+        phases_end(&capture.phases);
     keep_or_remove_logs(&capture, r, *ret_retry, &failure);
     if (r < 0) {
         error_move(error, &failure);
