@@ -145,15 +145,19 @@ def snapshotctl(folder, *arguments):
                    capture_output=True, timeout=120)
 
 
+def delete_pinned(folder, path):
+    holders = [name for name in glob.glob("/proc/[0-9]*/maps") if str(path) in read(name)]
+    snapshotctl(folder, "delete", "web")
+    wait_until(lambda: not any(map(read, holders)), "the end of the process with the lock")
+
+
 def test_pin_outlives_the_agent_until_the_snapshot_is_deleted(folder):
     path = make_snapshot(folder)
     with api_server("web") as server, agent(folder, server, prefetchPinSeconds=600):
         contains(wait_until(lambda: server.events.get("SnapshotInMemory"), "an event of the agent"),
                  "locked for 600 s")
     assert (bytes_after_eviction(path), locked_kib(path)) == (BYTES, BYTES >> 10)
-    holders = [name for name in glob.glob("/proc/[0-9]*/maps") if str(path) in read(name)]
-    snapshotctl(folder, "delete", "web")
-    wait_until(lambda: not any(map(read, holders)), "the end of the process with the lock")
+    delete_pinned(folder, path)
 
 
 def test_pin_ends_in_time(folder):
@@ -168,7 +172,7 @@ def test_pin_for_more_seconds_than_32_bits_hold(folder):
     try:
         assert locked_kib(path) == BYTES >> 10
     finally:
-        snapshotctl(folder, "delete", "web")
+        delete_pinned(folder, path)
 
 
 def test_reports_a_missing_snapshot(folder):
