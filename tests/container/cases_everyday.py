@@ -69,8 +69,8 @@ REFUSED = {
     "a deleted file behind a link": ("deleted-file-directory", """
 os.mkdir('/tmp/d'); os.open('/tmp/d', os.O_TMPFILE | os.O_RDWR)
 os.rmdir('/tmp/d'); os.symlink('/tmp', '/tmp/d')"""),
-    "the descriptors of a child": ("proc-file-restricted", 
-        CHILD + "os.open(f'/proc/{child}/fdinfo', os.O_RDONLY)"),
+    "the descriptors of a child": (
+        "proc-file-restricted", CHILD + "os.open(f'/proc/{child}/fdinfo', os.O_RDONLY)"),
     "a file in /dev": ("file-in-dev", "os.open('/dev/state', os.O_CREAT)"),
     "a directory in /dev": ("file-in-dev", "os.mkdir('/dev/d'); os.chdir('/dev/d')"),
     "a device in /dev": (

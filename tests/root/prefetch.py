@@ -166,7 +166,7 @@ def test_pin_ends_in_time(folder):
     wait_until(lambda: bytes_after_eviction(path) < BYTES // 2, "the end of the lock")
 
 
-def test_pin_for_more_seconds_than_32_bits_hold(folder):
+def test_pin_with_a_duration_above_32_bits(folder):
     path = make_snapshot(folder)
     snapshotctl(folder, "prefetch", "web", "--pin", str(1 << 32))
     try:
