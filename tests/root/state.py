@@ -304,6 +304,8 @@ def test_each_documented_state_has_a_verdict_and_a_test():
     rows = re.findall(r"^\| (?!State )([^|]+) \| ([^|]+) \| ([^|]+) \|$", text, re.MULTILINE)
     names = {name for kind, function, *_ in ROWS for name in (kind, function.__name__)}
     assert f"{len(rows)} kinds" in text
+    for word in ("CRIU", "Stasis", "refused", "reported", "new", "invisible"):
+        assert re.search(f" {sum(row[1].startswith(word) for row in rows)} (rows say )?{word}", text), word
     for state, verdict, tests in rows:
         assert re.match("CRIU|Stasis|refused|reported|new|invisible", verdict), state
         assert tests.startswith("`"), state
