@@ -286,6 +286,7 @@ ROWS = [
     ("choice_of_listener", lost),
     ("taken_one_shot", lost),
     ("mode_of_socket", lost),
+    ("directory_created_again", kept),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

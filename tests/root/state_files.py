@@ -290,3 +290,15 @@ def waiting_for_events(_):
     threading.Thread(target=wait, daemon=True).start()
     time.sleep(0.1)
     return lambda: time.sleep(0.5) or list(results)
+
+
+def directory_created_again(directory):
+    names = [f"{directory}/empty", f"{directory}/full"]
+    for name in names:
+        os.mkdir(name)
+        os.open(name, os.O_RDONLY)
+        os.chdir(name)
+        os.rmdir(name)
+        os.mkdir(name)
+    os.mknod(f"{directory}/full/new")
+    return lambda: [os.listdir(name) for name in names]

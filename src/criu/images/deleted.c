@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
@@ -147,15 +148,20 @@ static char *rename_deleted(const char *old, uint32_t number)
 }
 
 static int copy_renamed_files(struct image *image, const struct remapped_file *ghosts, size_t count,
-                              uint32_t number, struct buffer *out)
+                              bool unique, uint32_t number, struct buffer *out)
 {
     CLEANUP(image_free_file) Criu__FileEntry *file = NULL;
     int more = 0, r = buffer_append(out, image->data, image->at);
 
     while (r == 0 && (more = image_next_file(image, &file)) > 0) {
         if (file->regular && remapped_file_find(ghosts, count, file->id)) {
-            char *name = rename_deleted(file->regular->name, number);
+            char *name = rename_deleted(file->regular->name, unique ? number : 0);
 
+            /* CRIU would take a directory of this name for the deleted one, and remove it. */
+            if (!unique && faccessat(AT_FDCWD, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
+                free(name);
+                name = rename_deleted(file->regular->name, number);
+            }
             free(file->regular->name);
             file->regular->name = name;
         }
@@ -177,12 +183,12 @@ int criu_images_rename_deleted(int directory, bool unique, struct error *error)
         return error_set(error, "criu-images", r, "Can't decode remap-fpath.img");
     if (count == 0)
         return 0;
-    if (unique && getrandom(&number, sizeof number, 0) < 0)
+    if (getrandom(&number, sizeof number, 0) < 0)
         return error_set(error, "system", errno, "Can't get a random number");
     r = image_open(directory, "files.img", MAGIC_FILES, &image, error);
     if (r < 0)
         return r;
-    r = copy_renamed_files(&image, ghosts, count, number, &out);
+    r = copy_renamed_files(&image, ghosts, count, unique, number, &out);
     return r < 0 ? error_set(error, "criu-images", r, "Can't decode files.img")
                  : image_replace_files(directory, &out, error);
 }

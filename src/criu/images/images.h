@@ -66,7 +66,8 @@ int criu_images_check_deleted(int directory, int contents, const struct criu_thr
  * Changes the names of deleted files before a restore. CRIU creates each again beside its old name,
  * and adds an ending to that. So the names of earlier restores would grow until they are too long;
  * they lose their endings. With `unique`, they get a new one: several restores that share a volume
- * would otherwise use and remove each other's files. "criu-images", "disk-full", "system".
+ * would otherwise use and remove each other's files. So does a name that exists again on this
+ * machine. "criu-images", "disk-full", "system".
  */
 int criu_images_rename_deleted(int directory, bool unique, struct error *error);
 
