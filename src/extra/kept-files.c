@@ -135,7 +135,7 @@ static bool may_link_to(const struct restore_job *provide, int first)
 
     /* An existing file belongs to somebody else, and may be in a directory that the target can't
      * access. */
-    return !creator || credentials_have(creator, CAP_DAC_OVERRIDE) ||
+    return !creator || credentials_reach_all_files(creator) ||
            (fstat(first, &st) == 0 && was_restored(provide->made, &st));
 }
 

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <grp.h>
+#include <linux/capability.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -231,6 +232,12 @@ int credentials_assume(const struct credentials *credentials)
 bool credentials_have(const struct credentials *credentials, int capability)
 {
     return credentials->capabilities[CAPABILITIES_PERMITTED] >> capability & 1;
+}
+
+bool credentials_reach_all_files(const struct credentials *credentials)
+{
+    return credentials_have(credentials, CAP_DAC_OVERRIDE) ||
+           (credentials_have(credentials, CAP_SETUID) && credentials_have(credentials, CAP_SETGID));
 }
 
 uint64_t credentials_obtainable(const struct credentials *credentials)

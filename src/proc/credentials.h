@@ -58,6 +58,10 @@ int credentials_assume(const struct credentials *credentials);
 /* Whether the thread can use a capability (CAP_...): whether its permitted set has it. */
 bool credentials_have(const struct credentials *credentials, int capability);
 
+/* Whether owners and modes don't keep the thread from any file. Either it has CAP_DAC_OVERRIDE, or
+ * it can become the owner of each file, who may change its mode. */
+bool credentials_reach_all_files(const struct credentials *credentials);
+
 /* Returns all capabilities that the thread has or that programs which it executes can gain: the
  * union of its permitted and its bounding set. */
 uint64_t credentials_obtainable(const struct credentials *credentials);

@@ -19,7 +19,7 @@ enum { EFFECTIVE = 1 };
 
 bool creator_is_unprivileged(const struct credentials *creator)
 {
-    return creator && !credentials_have(creator, CAP_DAC_OVERRIDE);
+    return creator && !credentials_reach_all_files(creator);
 }
 
 static int get_capabilities(struct __user_cap_data_struct *ret)

@@ -74,13 +74,13 @@ static bool may_replace(const struct rootfs_target *target, const struct credent
            is_user(creator, file_owner_inside(target, old).user);
 }
 
-/* CAP_DAC_OVERRIDE only applies to files whose owner and group are mapped in the user namespace. */
+/* Capabilities only apply to files whose owner and group are mapped in the user namespace. */
 static bool may_override(const struct rootfs_target *target, const struct credentials *creator,
                          const struct statx *parent)
 {
     struct file_owner owner = file_owner_inside(target, parent);
 
-    return credentials_have(creator, CAP_DAC_OVERRIDE) && owner.user != UINT32_MAX &&
+    return credentials_reach_all_files(creator) && owner.user != UINT32_MAX &&
            owner.group != UINT32_MAX;
 }
 

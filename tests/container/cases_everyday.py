@@ -9,6 +9,7 @@ from cases_shapes import COUNTER, start, there_and_back, usual
 from harness import contains, read
 
 SLEEP = ["sleep", "1000000"]
+FILE_CAPABILITIES = ["CAP_DAC_OVERRIDE", "CAP_FOWNER"]
 COUNT = """
 import signal
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
@@ -91,11 +92,26 @@ def python(text):
 
 def test_kept(case, text):
     there_and_back(case, usual(case), "python", python(text), SLEEP, user="1000:1000",
-                   drop=["CAP_DAC_OVERRIDE", "CAP_FOWNER"])
+                   drop=FILE_CAPABILITIES)
 
 
 def test_kept_by_root(case, text):
     there_and_back(case, usual(case), "python", python(text), SLEEP)
+
+
+def test_worker_of_hardened_server(case):
+    """Root has only the capabilities that it needs to start its worker."""
+    text = """
+import tempfile
+for name in ('/tmp/w', '/place/w', '/dev/shm/w'):
+    os.mkdir(name, 0o700); os.chown(name, 33, 33)
+os.setgid(33); os.setuid(33)
+names = [f'{parent}/w/file' for parent in ('/tmp', '/place', '/dev/shm')]
+files = [open(name, 'w') for name in names] + [tempfile.TemporaryFile(dir='/place/w')]
+os.chdir('/tmp/w')
+def check(): assert all(os.stat(name).st_uid == 33 for name in names)"""
+    there_and_back(case, usual(case), "python", python(text), SLEEP, drop=FILE_CAPABILITIES,
+                   mounts=[(case.volume(), "/place")])
 
 
 def test_refused(case, code, text):
@@ -107,7 +123,7 @@ def test_refused(case, code, text):
 def test_deleted_file_in_read_only_directory(case):
     text = "os.mkdir('/tmp/d'); os.open('/tmp/d', os.O_TMPFILE | os.O_RDWR); os.chmod('/tmp/d', 0o555)"
     source, counting = start(case, usual(case), "python", python(text), user="1000:1000",
-                             drop=["CAP_DAC_OVERRIDE", "CAP_FOWNER"])
+                             drop=[*FILE_CAPABILITIES, "CAP_SETUID"])
     case.product.refused("deleted-file-directory", "checkpoint", "--pid", source.pid, "--id", "one")
     counting.expect_count(1)
 
@@ -162,6 +178,7 @@ def cases():
         yield f"everyday: refused: {name}", test_refused, code, text
     yield "everyday: refused: a read-only directory", test_deleted_file_in_read_only_directory
     yield "everyday: at the limit of processes", test_limit_of_tasks
+    yield "everyday: the worker of a hardened server", test_worker_of_hardened_server
     yield "everyday: a link in /dev", test_link_in_dev
     yield "everyday: /dev/tty is open", test_controlling_terminal
     yield "everyday: a deleted name in a restored tmpfs", test_deleted_name_in_a_restored_tmpfs

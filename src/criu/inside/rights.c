@@ -4,12 +4,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <linux/magic.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -246,6 +249,38 @@ static bool is_list_of_mappings(const char *path)
     return false;
 }
 
+/* Whether the owner of an open file could have opened it in this way. An owner may change the mode,
+ * except on a read-only mount and for files of the kernel. */
+static bool owner_may_open(int fd, int flags)
+{
+    mode_t wanted = (flags & O_ACCMODE) == O_RDONLY   ? S_IRUSR
+                    : (flags & O_ACCMODE) == O_WRONLY ? S_IWUSR
+                                                      : S_IRUSR | S_IWUSR;
+    struct statfs fs;
+    struct stat st;
+
+    if (fstat(fd, &st) < 0 || syscall(SYS_fstatfs, fd, &fs) < 0)
+        return false;
+    return flags & O_PATH || (st.st_mode & wanted) == wanted ||
+           (!(fs.f_flags & ST_RDONLY) && fs.f_type != PROC_SUPER_MAGIC);
+}
+
+/* A server that starts as root without CAP_DAC_OVERRIDE can't open the files of its workers. But it
+ * can become their user, so the target gains nothing if CRIU opens them. */
+static int open_as_any_user(rights_opener *opener, int directory, const char *path, int flags,
+                            mode_t mode)
+{
+    int fd;
+
+    set_target_capabilities(BIT(CAP_DAC_OVERRIDE));
+    fd = opener(directory, path, flags, mode);
+    if (fd < 0 || owner_may_open(fd, flags))
+        return fd;
+    (void)close(fd);
+    errno = EACCES;
+    return -1;
+}
+
 int rights_open(rights_opener *opener, enum rights_path kind, int directory, const char *path,
                 int flags, mode_t mode)
 {
@@ -264,6 +299,8 @@ int rights_open(rights_opener *opener, enum rights_path kind, int directory, con
         set_target_capabilities(0);
     }
     fd = opener(directory, path, flags, mode);
+    if (fd < 0 && errno == EACCES && as_target && rights.target & BIT(CAP_SETUID))
+        fd = open_as_any_user(opener, directory, path, flags, mode);
     if (own)
         become_target_user();
     if (as_target)

@@ -175,7 +175,7 @@ int target_check_open_files(const struct container_restore *restore, int process
                 ? 0
                 : check_kernel_files(process, pid, error);
 
-    if (r < 0 || credentials_have(&restore->authority.credentials, CAP_DAC_OVERRIDE))
+    if (r < 0 || credentials_reach_all_files(&restore->authority.credentials))
         return r;
     r = check_files_in(restore, process, "fd", pid, error);
     return r < 0 ? r : check_files_in(restore, process, "map_files", pid, error);

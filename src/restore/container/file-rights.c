@@ -96,14 +96,13 @@ static int try_files_as_user(void *context)
 
 int target_check_files(const struct container_restore *restore, struct error *error)
 {
-    const uint64_t all = UINT64_C(1) << CAP_DAC_OVERRIDE | UINT64_C(1) << CAP_DAC_READ_SEARCH;
     const struct credentials *user = &restore->target.credentials;
     struct file_trial trial = {.root = restore->target.root, .user = user};
     CLEANUP(free_ptr) bool *owned = NULL;
     struct criu_file *files = NULL;
     int r;
 
-    if (user->capabilities[CAPABILITIES_PERMITTED] & all)
+    if (credentials_reach_all_files(user) || credentials_have(user, CAP_DAC_READ_SEARCH))
         return 0;
     r = criu_images_files(restore->common.images, &files, &trial.count, error);
     if (r < 0)

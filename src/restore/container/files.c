@@ -217,7 +217,7 @@ static int fill_tmpfs(const struct container_restore *restore, const json_t *ent
         r = error_set(error, "shm-load", errno, "Can't open a new tmpfs");
     /* The snapshot can only bring files of the target's user. Those of others, such as directories
      * that root has created for that user, come from the target. */
-    if (r == 0 && own && !credentials_have(options.creator, CAP_DAC_OVERRIDE))
+    if (r == 0 && own && !credentials_reach_all_files(options.creator))
         r = copy_own_tmpfs(restore, own, directory, error);
     if (r == 0)
         r = tree_apply(archive, directory, &options, &summary, error);
