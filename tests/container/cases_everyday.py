@@ -114,6 +114,17 @@ def check(): assert all(os.stat(name).st_uid == 33 for name in names)"""
                    mounts=[(case.volume(), "/place")])
 
 
+def test_deleted_file_of_another_user(case):
+    volume = pathlib.Path(case.volume())
+    volume.chmod(0o777)
+    (volume / "old").write_text("kept")
+    text = """
+fd = os.open('/place/old', os.O_RDONLY); os.unlink('/place/old')
+def check(): assert os.pread(fd, 9, 0) == b'kept'"""
+    there_and_back(case, usual(case), "python", python(text), SLEEP, user="1000:1000",
+                   mounts=[(str(volume), "/place")])
+
+
 def test_refused(case, code, text):
     source, counting = start(case, usual(case), "python", python(text))
     case.product.refused(code, "checkpoint", "--pid", source.pid, "--id", "one")
@@ -179,6 +190,7 @@ def cases():
     yield "everyday: refused: a read-only directory", test_deleted_file_in_read_only_directory
     yield "everyday: at the limit of processes", test_limit_of_tasks
     yield "everyday: the worker of a hardened server", test_worker_of_hardened_server
+    yield "everyday: a deleted file of another user", test_deleted_file_of_another_user
     yield "everyday: a link in /dev", test_link_in_dev
     yield "everyday: /dev/tty is open", test_controlling_terminal
     yield "everyday: a deleted name in a restored tmpfs", test_deleted_name_in_a_restored_tmpfs

@@ -223,7 +223,11 @@ EXPORTED uid_t geteuid(void)
 EXPORTED int fstatat64(int directory, const char *restrict path, struct stat64 *restrict ret,
                        int flags)
 {
-    return rights_stat(directory, path, (struct stat *)ret, flags);
+    int r = rights_stat(directory, path, (struct stat *)ret, flags);
+
+    if (r == 0)
+        names_show_owner((struct stat *)ret);
+    return r;
 }
 
 EXPORTED int fchdir(int directory)

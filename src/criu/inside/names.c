@@ -32,6 +32,9 @@ static bool guarded;
 static struct {
     dev_t device;
     ino_t inode;
+    bool has_other_owner; /* CRIU believes that it belongs to `user` and `group` */
+    uid_t user;
+    gid_t group;
 } last_made;
 
 static void remember_made(int fd)
@@ -41,6 +44,7 @@ static void remember_made(int fd)
     if (syscall(SYS_fstat, fd, &st) == 0) {
         last_made.device = st.st_dev;
         last_made.inode = st.st_ino;
+        last_made.has_other_owner = false;
     }
 }
 
@@ -199,6 +203,15 @@ static bool was_made(const struct stat *st)
     return st->st_dev == last_made.device && st->st_ino == last_made.inode;
 }
 
+void names_show_owner(struct stat *st)
+{
+    if (!last_made.has_other_owner || !was_made(st))
+        return;
+    st->st_uid = last_made.user;
+    st->st_gid = last_made.group;
+    last_made.has_other_owner = false;
+}
+
 static int close_keeping_errno(int fd, long result)
 {
     int saved = errno;
@@ -206,6 +219,14 @@ static int close_keeping_errno(int fd, long result)
     (void)close(fd);
     errno = saved;
     return (int)result;
+}
+
+/* CRIU creates deleted files under such names for a moment. */
+static bool is_deleted_file_name(const char *path)
+{
+    const char *ending = strrchr(path, '.');
+
+    return ending && strcmp(ending, ".ghost") == 0;
 }
 
 /* CRIU may change the owner of a file that it has created itself. Any other file must have the
@@ -224,6 +245,13 @@ EXPORTED int fchownat(int directory, const char *path, uid_t user, gid_t group, 
         return -1;
     if (was_made(&st)) {
         r = syscall(SYS_fchownat, fd, "", user, group, AT_EMPTY_PATH);
+        /* A target without CAP_CHOWN keeps the deleted files of other users as its own. */
+        if (r < 0 && errno == EPERM && is_deleted_file_name(path)) {
+            last_made.has_other_owner = true;
+            last_made.user = user;
+            last_made.group = group;
+            r = 0;
+        }
     } else if (st.st_uid != user || st.st_gid != group) {
         errno = EPERM;
         r = -1;

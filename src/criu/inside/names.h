@@ -13,6 +13,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 
 /* These rules apply from this call on. Before it, names are those of CRIU's own files on the
@@ -32,3 +33,7 @@ bool names_is_own_link(const char *path);
 /* unlinkat(2) and rename(2) by these rules. */
 int names_unlink(int directory, const char *path, int flags);
 int names_rename(const char *from, const char *to);
+
+/* Changes the result of the fstatat(2) by which CRIU checks the new owner of a deleted file, if the
+ * target could not give it away. */
+void names_show_owner(struct stat *st);
