@@ -223,17 +223,17 @@ static void remove_ghosts(const struct container_restore *restore)
     criu_names_free(names);
 }
 
-/* Gives a pipe to root of the target's user namespace, because CRIU opens it again as that user.
- * Not all runtimes do this. */
+/* Gives a pipe to the target's user, because CRIU opens it again as that user. Not all runtimes do
+ * this in a user namespace. */
 static void change_owner_of_pipe(const struct container_restore *restore, int fd)
 {
-    uint32_t user = 0, group = 0;
+    enum { EFFECTIVE = 1 };
+    const struct credentials *user = &restore->target.credentials;
     struct stat st;
 
     if (fd >= 0 && restore->target.own_user_ids && fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode) &&
-        st.st_uid == 0 && id_to_outside(&restore->target.ids.users, 0, &user) &&
-        id_to_outside(&restore->target.ids.groups, 0, &group))
-        (void)!fchown(fd, user, group);
+        st.st_uid == 0)
+        (void)!fchown(fd, user->users[EFFECTIVE], user->groups[EFFECTIVE]);
 }
 
 static int steal_terminal(void *context)
