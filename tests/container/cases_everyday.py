@@ -84,6 +84,15 @@ ctypes.CDLL(None).mmap(0, 4096, 3, 1, fd, 0); os.close(fd)"""),
     "the page map": ("proc-file-restricted", "os.open('/proc/self/pagemap', os.O_RDONLY)"),
     "the environment of a child": (
         "proc-file-restricted", CHILD + "os.open(f'/proc/{child}/environ', os.O_RDONLY)")}
+UNNAMED = "os.open('/tmp/d/e', os.O_TMPFILE | os.O_RDWR)"
+CLOSED = {
+    "a deleted file in a read-only directory": (
+        "deleted-file-directory", "0:0", f"{UNNAMED}; os.chmod('/tmp/d/e', 0o555)"),
+    "a deleted file below a closed directory": (
+        "deleted-file-directory", "1000:1000", f"{UNNAMED}; os.chmod('/tmp/d', 0)"),
+    "a socket in a read-only directory": (
+        "unix-socket-directory", "1000:1000",
+        "s = socket.create_server('/tmp/d/s', family=socket.AF_UNIX); os.chmod('/tmp/d', 0o555)")}
 
 
 def python(text):
@@ -131,11 +140,10 @@ def test_refused(case, code, text):
     counting.expect_count(1)
 
 
-def test_deleted_file_in_read_only_directory(case):
-    text = "os.mkdir('/tmp/d'); os.open('/tmp/d', os.O_TMPFILE | os.O_RDWR); os.chmod('/tmp/d', 0o555)"
-    source, counting = start(case, usual(case), "python", python(text), user="1000:1000",
-                             drop=[*FILE_CAPABILITIES, "CAP_SETUID"])
-    case.product.refused("deleted-file-directory", "checkpoint", "--pid", source.pid, "--id", "one")
+def test_closed_directory(case, code, user, text):
+    source, counting = start(case, usual(case), "python", python(f"os.makedirs('/tmp/d/e'); {text}"),
+                             user=user, drop=[*FILE_CAPABILITIES, "CAP_SETUID"])
+    case.product.refused(code, "checkpoint", "--pid", source.pid, "--id", "one")
     counting.expect_count(1)
 
 
@@ -187,7 +195,8 @@ def cases():
         yield f"everyday: {name}", test_kept_by_root, text
     for name, (code, text) in REFUSED.items():
         yield f"everyday: refused: {name}", test_refused, code, text
-    yield "everyday: refused: a read-only directory", test_deleted_file_in_read_only_directory
+    for name, arguments in CLOSED.items():
+        yield f"everyday: refused: {name}", test_closed_directory, *arguments
     yield "everyday: at the limit of processes", test_limit_of_tasks
     yield "everyday: the worker of a hardened server", test_worker_of_hardened_server
     yield "everyday: a deleted file of another user", test_deleted_file_of_another_user

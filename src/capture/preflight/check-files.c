@@ -252,7 +252,7 @@ static void check_temporary(struct inspection *inspection, const struct inspecte
                     "%s is %s, of %s", file->where, file->path, size);
 }
 
-/* The check may need a child process, and a program may have thousands of deleted files. */
+/* A program may have thousands of deleted files. */
 static bool was_directory_checked(struct inspection *inspection, const char *path)
 {
     CLEANUP(free_ptr) char *directory = text_copy(path);
@@ -280,7 +280,8 @@ static void check_used_file(struct inspection *inspection, const struct inspecte
         check_deleted(inspection, inspected, file);
     if (file->deleted && file->links == 0 && !text_starts_with(file->path, "/proc/") &&
         has_plain_root(inspected) && !was_directory_checked(inspection, file->path))
-        check_deleted_directory(inspection, inspected, file->where, file->path);
+        check_directory_of(inspection, inspected, "deleted-file-directory", file->where,
+                           file->path);
 }
 
 /* Reports files that may change after the snapshot. CRIU compares the size of every file that it

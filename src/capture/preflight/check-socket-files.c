@@ -46,6 +46,11 @@ static void check_socket_file(struct inspection *inspection, const struct inspec
 
     if (socket_file_find(search, process->pid, fd, entry->name, &file) < 0)
         return;
+    if (file.count > 0) {
+        CLEANUP(free_ptr) char *where = text_format("descriptor %d", fd);
+
+        check_directory_of(inspection, inspected, "unix-socket-directory", where, file.names[0]);
+    }
     if (!relative_name_fits(file.path, entry->name))
         finding_add(inspection, "unix-socket-relative", PREFLIGHT_REFUSE, process, NULL,
                     "descriptor %d is a unix socket that was bound as %s and is now %s", fd,

@@ -106,10 +106,10 @@ void check_space(struct inspection *inspection);
  * files of the tree, and the kernel would signal the owner of the lease. */
 bool refuse_write_leases(struct inspection *inspection);
 
-/* Refuses a deleted file that a restore could not create in its directory. `where` says how the
- * process uses it, such as "descriptor 3". */
-void check_deleted_directory(struct inspection *inspection, const struct inspected *inspected,
-                             const char *where, const char *path);
+/* Adds a finding with `code` if a restore could not create the file `path` in its directory.
+ * `where` says how the process uses it, such as "descriptor 3". */
+void check_directory_of(struct inspection *inspection, const struct inspected *inspected,
+                        const char *code, const char *where, const char *path);
 
 /* Returns whether a container has created a file in its /dev. `mount`: the id of its mount. */
 bool is_own_file_in_dev(const struct inspection *inspection, int mount, uint64_t inode);

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks whether a restore could create a file. CRIU creates deleted files at their former paths
+ * for a moment, with the directories that are missing. It also creates the files of unix sockets.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "basic/cleanup.h"
+#include "basic/file.h"
+#include "basic/text.h"
+#include "capture/preflight/inspection.h"
+#include "rootfs/impersonation.h"
+
+struct write_probe {
+    int root;
+    const char *path;
+    const struct credentials *user; /* NULL: not in a container */
+};
+
+/* Opens the last directory on the way to `path` that still exists. CRIU follows no symbolic links
+ * in a container (criu/inside/names.h). */
+static int open_last_directory(int root, const char *path, bool contained)
+{
+    CLEANUP(free_ptr) char *relative = text_format(".%s", path);
+    int fd = -ENOENT;
+
+    for (char *slash; fd == -ENOENT && (slash = strrchr(relative, '/'));) {
+        *slash = 0;
+        fd = (contained ? file_open_beneath : file_open_in_root)(root, relative,
+                                                                 O_PATH | O_DIRECTORY, 0);
+    }
+    return fd;
+}
+
+static int check_write_access(const struct write_probe *probe)
+{
+    CLEANUP(close_fd) int fd = open_last_directory(probe->root, probe->path, probe->user != NULL);
+
+    if (fd < 0)
+        return fd;
+    return syscall(SYS_faccessat2, fd, "", W_OK | X_OK, AT_EMPTY_PATH | AT_EACCESS) < 0 ? -errno
+                                                                                        : 0;
+}
+
+static int check_write_access_as_user(const struct write_probe *probe)
+{
+    static const struct rootfs_ids same_ids;
+    CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
+
+    return impersonate_creator(&same_ids, probe->user, &impersonation) < 0
+               ? 0
+               : check_write_access(probe);
+}
+
+/* A container that has left root, as with gosu(1), may have a target that still is root. */
+static bool may_have_been_root(const struct credentials *user)
+{
+    return credentials_obtainable(user) & (1U << CAP_DAC_OVERRIDE | 1U << CAP_SETUID);
+}
+
+void check_directory_of(struct inspection *inspection, const struct inspected *inspected,
+                        const char *code, const char *where, const char *path)
+{
+    const struct inspected *first = &inspection->processes[0];
+    CLEANUP(credentials_done) struct credentials user = CREDENTIALS_INIT;
+    CLEANUP(close_fd)
+    int root = openat(inspected->directory, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    struct write_probe probe = {.root = root, .path = path};
+    enum preflight_level level = PREFLIGHT_REFUSE;
+    const char *problem = NULL;
+    int r;
+
+    /* In a container, CRIU has the rights of the first process (criu/inside/rights.h). */
+    if (inspection->request->contained &&
+        credentials_read_at(first->directory, first->process->pid, &user, NULL) == 0)
+        probe.user = &user;
+    r = check_write_access(&probe);
+    if (r == -ENOTDIR || r == -ELOOP) {
+        problem = "was replaced by a file or link";
+    } else if (r == -EROFS || r == -EPERM) {
+        problem = "is read-only or immutable";
+    } else if (creator_is_unprivileged(probe.user) &&
+               check_write_access_as_user(&probe) == -EACCES) {
+        problem = "only a target that runs as root could write to";
+        level = may_have_been_root(&user) ? PREFLIGHT_WARN : PREFLIGHT_REFUSE;
+    }
+    if (problem)
+        finding_add(inspection, code, level, inspected->process, NULL,
+                    "%s is %s, whose directory %s", where, path, problem);
+}
