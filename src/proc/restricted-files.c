@@ -77,6 +77,17 @@ static bool is_out_of_reach(pid_t pid, const struct process *owner)
            other.capabilities & ~owner->capabilities;
 }
 
+/* Workers inherit descriptors from their parent before they become another user. */
+static bool runs_same_program(pid_t pid, const struct process *owner)
+{
+    CLEANUP(free_ptr) char *one = text_format("/proc/%d/exe", (int)pid);
+    CLEANUP(free_ptr) char *other = text_format("/proc/%d/exe", (int)owner->pid);
+    struct stat a, b;
+
+    return stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev &&
+           a.st_ino == b.st_ino;
+}
+
 bool proc_file_is_restricted(const struct descriptor *descriptor, const struct process *owner,
                              const struct process_tree *tree, bool contained)
 {
@@ -95,5 +106,7 @@ bool proc_file_is_restricted(const struct descriptor *descriptor, const struct p
         return false;
     if (contained && shows_process_details(path) && !(of_container >> CAP_SYS_PTRACE & 1))
         return true;
-    return is_out_of_reach(find_outer_pid(tree, owner, shown), owner);
+    shown = find_outer_pid(tree, owner, shown);
+    return is_out_of_reach(shown, owner) &&
+           !(shows_mappings(path) && shown == owner->ppid && runs_same_program(shown, owner));
 }

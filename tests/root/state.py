@@ -287,6 +287,7 @@ ROWS = [
     ("taken_one_shot", lost),
     ("mode_of_socket", lost),
     ("directory_created_again", kept),
+    ("mappings_of_parent", kept),
     ("taken_edge", lost),
     ("taken_stop", lost),
 ]

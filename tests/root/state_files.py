@@ -302,3 +302,13 @@ def directory_created_again(directory):
         os.mkdir(name)
     os.mknod(f"{directory}/full/new")
     return lambda: [os.listdir(name) for name in names]
+
+
+def mappings_of_parent(_):
+    fd, ready = os.open("/proc/self/smaps_rollup", os.O_RDONLY), os.pipe()
+    if os.fork() == 0:
+        os.setuid(33)
+        os.write(ready[1], b"x")
+        time.sleep(1e6)
+    os.read(ready[0], 1)
+    return lambda: len(os.pread(fd, 9, 0))
