@@ -52,20 +52,13 @@ static bool is_stream(int socket)
     return getsockopt(socket, SOL_SOCKET, SO_TYPE, &type, &length) == 0 && type == SOCK_STREAM;
 }
 
-/* CRIU skips a queue whose first message is empty. It restores other messages through the peer, or
- * through a new socket without a name. `events`: the result of poll(2). */
-static const char *find_unsaved_messages(int socket, short events)
+/* CRIU skips the queue of such a unix socket. `events`: the result of poll(2). */
+static bool begins_with_empty_message(int socket, short events)
 {
-    struct sockaddr_storage peer;
     int waiting = 0;
 
-    if (!(events & POLLIN) || is_stream(socket) || ioctl(socket, FIONREAD, &waiting) < 0)
-        return NULL;
-    if (waiting == 0)
-        return events & POLLRDHUP ? NULL : "datagrams";
-    return getpeername(socket, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) < 0
-               ? "addresses of senders"
-               : NULL;
+    return (events & (POLLIN | POLLRDHUP)) == POLLIN && !is_stream(socket) &&
+           ioctl(socket, FIONREAD, &waiting) == 0 && waiting == 0;
 }
 
 /* Names what waits in a file and CRIU does not save, or returns NULL. Nothing is consumed. */
@@ -86,7 +79,7 @@ static const char *find_unsaved_input(const struct open_descriptor *open, int co
     if (is_socket(open) && poll(&question, 1, 0) > 0 && question.revents & (POLLERR | POLLPRI))
         return question.revents & POLLERR ? "errors" : "out-of-band data";
     if (open->kind == FILE_KIND_UNIX_SOCKET)
-        return find_unsaved_messages(copy, question.revents);
+        return begins_with_empty_message(copy, question.revents) ? "datagrams" : NULL;
     /* CRIU saves the messages in TCP and netlink sockets. */
     if (open->kind == FILE_KIND_NETLINK_SOCKET ||
         (open->kind == FILE_KIND_INET_SOCKET && is_stream(copy)))

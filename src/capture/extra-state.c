@@ -15,7 +15,7 @@
 #include "criu/images/memory.h"
 #include "criu/images/sessions.h"
 #include "criu/images/terminals.h"
-#include "criu/inside/confinement.h"
+#include "criu/inside/losses.h"
 #include "extra/attributes.h"
 #include "extra/remap.h"
 #include "extra/shared-memory.h"
@@ -103,12 +103,16 @@ static int check_fatal_signal(const struct capture *capture, struct error *error
                   : 0;
 }
 
-static void report_unknown_landlock(const struct capture *capture)
+static void report_losses(const struct capture *capture)
 {
-    if (unlinkat(capture->snapshot.images, CONFINEMENT_UNCHECKED_FILE, 0) == 0)
+    if (unlinkat(capture->snapshot.images, LOSS_LANDLOCK, 0) == 0)
         reporter_note(capture->request->reporter,
                       "a process may not create threads, so it is unknown whether it has Landlock "
                       "rules, which a copy would lack [landlock-unknown]");
+    if (unlinkat(capture->snapshot.images, LOSS_SENDER, 0) == 0)
+        reporter_note(capture->request->reporter,
+                      "a unix socket has unread datagrams, whose senders a copy will not know "
+                      "[unread-lost]");
 }
 
 static int save_container_extra_state(struct capture *capture, struct error *error)
@@ -177,7 +181,7 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
     if (r < 0)
         return r;
     read_attributes(capture);
-    report_unknown_landlock(capture);
+    report_losses(capture);
     r = capture_read_descriptors(capture, error);
     if (r < 0)
         return r;

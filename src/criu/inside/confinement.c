@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "criu/inside/companion.h"
+#include "criu/inside/losses.h"
 #include "criu/inside/protection.h"
 #include "criu/inside/records.h"
 #include "criu/inside/threads.h"
@@ -64,11 +65,11 @@ enum { RULESET, DOMAINS, UNUSED, RIGHTS, LANDLOCK_ANSWERS };
 
 static struct {
     bool restoring;
-    int proc, images, file, unchecked;
+    int proc, images, file;
     const struct confinement_record *records; /* when restoring: the file */
     pid_t *seen;                              /* when saving: threads that were read */
     size_t count, capacity;
-} confinement = {.proc = -1, .images = -1, .file = -1, .unchecked = -1};
+} confinement = {.proc = -1, .images = -1, .file = -1};
 
 static int report_confinement_error(int r, pid_t thread, const char *what)
 {
@@ -236,8 +237,7 @@ static int inspect_thread(pid_t thread, uint32_t process, const char *rights,
         r = (int)probe_landlock(&tracee, domains);
     /* The process may not create a thread. HAProxy sets such a limit for itself. */
     if (r == -EAGAIN)
-        r = records_append(confinement.images, CONFINEMENT_UNCHECKED_FILE, &confinement.unchecked,
-                           &process, sizeof process);
+        r = losses_add(LOSS_LANDLOCK);
     returned = tracee_return(&tracee);
     if (r < 0 || returned < 0)
         return report_confinement_error(r < 0 ? r : returned, thread, "can't be read");

@@ -22,10 +22,6 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Name of a file that CRIU writes among the images: the ids (uint32_t) of processes that may be in
- * a Landlock domain, because they could not have a companion. The capture removes it. */
-#define CONFINEMENT_UNCHECKED_FILE "landlock-unknown"
-
 /* Name of a file among the images: a row of struct confinement_record. */
 #define CONFINEMENT_FILE "confinement-state"
 

@@ -40,6 +40,7 @@
 #include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/kernel-cache.h"
+#include "criu/inside/losses.h"
 #include "criu/inside/names.h"
 #include "criu/inside/own-proc.h"
 #include "criu/inside/pagemap.h"
@@ -153,8 +154,10 @@ static void go_inside(void)
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);
     bulk_begin(CRIU_IMAGES_FD);
-    if (getenv(INSIDE_SAVES_VARIABLE))
+    if (getenv(INSIDE_SAVES_VARIABLE)) {
         pagemap_begin(CRIU_IMAGES_FD);
+        losses_begin(CRIU_IMAGES_FD);
+    }
     forked_devices_begin();
     if (getenv(INSIDE_UNDO_LOG_VARIABLE)) {
         undo_log_begin(CRIU_UNDO_LOG_FD);

@@ -8,9 +8,11 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/syscall.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "criu/inside/inside.h"
+#include "criu/inside/losses.h"
 
 /* Part of the snapshot format. The digits are random. */
 static const char empty_marker[] = "stasis: empty message 5c1e9d47b3a86f20";
@@ -29,6 +31,32 @@ static bool has_seen_all_bytes(int fd)
     int waiting = 0;
 
     return ioctl(fd, SIOCINQ, &waiting) == 0 && read_queue_option(fd, SO_PEEK_OFF) >= waiting;
+}
+
+/* CRIU restores messages through the peer, or through a new socket without a name. */
+static bool loses_sender(int fd, const struct msghdr *message)
+{
+    struct sockaddr_un peer;
+    socklen_t length = sizeof peer;
+
+    return message->msg_namelen > sizeof peer.sun_family &&
+           (syscall(SYS_getpeername, fd, &peer, &length) < 0 || length != message->msg_namelen ||
+            memcmp(&peer, message->msg_name, length < sizeof peer ? length : sizeof peer) != 0);
+}
+
+static ssize_t peek_with_sender(int fd, int type, struct msghdr *message, int flags)
+{
+    struct sockaddr_storage sender;
+    ssize_t n;
+
+    message->msg_name = &sender;
+    message->msg_namelen = sizeof sender;
+    n = syscall(SYS_recvmsg, fd, message, flags);
+    if (n >= 0 && type == SOCK_DGRAM && loses_sender(fd, message) && losses_add(LOSS_SENDER) < 0)
+        n = -1;
+    message->msg_name = NULL;
+    message->msg_namelen = 0;
+    return n;
 }
 
 bool unix_queue_is_peek(int flags)
@@ -52,7 +80,7 @@ ssize_t unix_queue_peek(int fd, struct msghdr *message, int flags)
     }
     if (state.revents & POLLERR && has_seen_all_bytes(fd))
         return 0;
-    n = syscall(SYS_recvmsg, fd, message, flags);
+    n = peek_with_sender(fd, type, message, flags);
     if (n != 0 || type == SOCK_STREAM || message->msg_iov->iov_len < sizeof empty_marker)
         return n;
     /* The program can't tell the end of a connection from empty messages just before it, either. */
