@@ -7,6 +7,7 @@
  */
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 
 #include "basic/cleanup.h"
@@ -21,7 +22,8 @@ static bool is_stream_descriptor(const struct inspected *inspected, uint64_t fd)
 
         if ((uint64_t)descriptor->fd == fd)
             return descriptor->kind == DESCRIPTOR_PIPE || descriptor->kind == DESCRIPTOR_FIFO ||
-                   descriptor->kind == DESCRIPTOR_SOCKET || descriptor->kind == DESCRIPTOR_TERMINAL;
+                   descriptor->kind == DESCRIPTOR_TERMINAL || strstr(descriptor->protocol, "TCP") ||
+                   text_equal(descriptor->protocol, "UNIX-STREAM");
     }
     return false;
 }
