@@ -85,7 +85,7 @@ void check_directory_of(struct inspection *inspection, const struct inspected *i
         problem = "is read-only or immutable";
     } else if (creator_is_unprivileged(probe.user) &&
                check_write_access_as_user(&probe) == -EACCES) {
-        problem = "only a target that runs as root could write to";
+        problem = "is not writable for the container's first process";
         level = may_have_been_root(&user) ? PREFLIGHT_WARN : PREFLIGHT_REFUSE;
     }
     if (problem)
