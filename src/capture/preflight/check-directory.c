@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks whether a restore could create a file. CRIU creates deleted files at their former paths
- * for a moment, with the directories that are missing. It also creates the files of unix sockets.
- */
+ * for a moment, with the directories that are missing. It also binds unix sockets. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
@@ -9,6 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "basic/child.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
@@ -46,9 +46,11 @@ static int check_write_access(const struct write_probe *probe)
                                                                                         : 0;
 }
 
-static int check_write_access_as_user(const struct write_probe *probe)
+/* Runs in a child: a change of the user clears the signal for the parent's death (prctl(2)). */
+static int check_write_access_as_user(void *context)
 {
     static const struct rootfs_ids same_ids;
+    const struct write_probe *probe = context;
     CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
 
     return impersonate_creator(&same_ids, probe->user, &impersonation) < 0
@@ -74,6 +76,8 @@ void check_directory_of(struct inspection *inspection, const struct inspected *i
     const char *problem = NULL;
     int r;
 
+    if (!inspected_has_plain_root(inspected)) /* or the path would be from another root */
+        return;
     /* In a container, CRIU has the rights of the first process (criu/inside/rights.h). */
     if (inspection->request->contained &&
         credentials_read_at(first->directory, first->process->pid, &user, NULL) == 0)
@@ -84,7 +88,7 @@ void check_directory_of(struct inspection *inspection, const struct inspected *i
     } else if (r == -EROFS || r == -EPERM) {
         problem = "is read-only or immutable";
     } else if (creator_is_unprivileged(probe.user) &&
-               check_write_access_as_user(&probe) == -EACCES) {
+               child_run(CHILD_DIES_WITH_PARENT, check_write_access_as_user, &probe) == -EACCES) {
         problem = "is not writable for the container's first process";
         level = may_have_been_root(&user) ? PREFLIGHT_WARN : PREFLIGHT_REFUSE;
     }

@@ -49,14 +49,6 @@ static int open_in_process_root(const struct inspected *inspected, const char *p
     return root < 0 ? -errno : file_open_in_root(root, path, flags, 0);
 }
 
-static bool has_plain_root(const struct inspected *inspected)
-{
-    char root[8];
-
-    /* "/" is the only path of length 1. Any other one means chroot(2). */
-    return readlinkat(inspected->directory, "root", root, sizeof root) == 1;
-}
-
 static bool mount_known(const struct inspection *inspection, int id)
 {
     for (size_t i = 0; i < inspection->mounts_count; i++) {
@@ -102,7 +94,8 @@ static void check_hidden(struct inspection *inspection, const struct inspected *
     CLEANUP(close_fd) int fd = -1;
     struct stat st;
 
-    if (!holder || holder->id == file->mount || file->deleted || !has_plain_root(inspected))
+    if (!holder || holder->id == file->mount || file->deleted ||
+        !inspected_has_plain_root(inspected))
         return;
     fd = open_in_process_root(inspected, file->path, O_PATH | O_NOFOLLOW);
     if (fd >= 0 && fstat(fd, &st) == 0 && st.st_dev == file->device && st.st_ino == file->inode)
@@ -279,7 +272,7 @@ static void check_used_file(struct inspection *inspection, const struct inspecte
     if (file->deleted && !file->directory)
         check_deleted(inspection, inspected, file);
     if (file->deleted && file->links == 0 && !text_starts_with(file->path, "/proc/") &&
-        has_plain_root(inspected) && !was_directory_checked(inspection, file->path))
+        file->path[0] == '/' && !was_directory_checked(inspection, file->path))
         check_directory_of(inspection, inspected, "deleted-file-directory", file->where,
                            file->path);
 }

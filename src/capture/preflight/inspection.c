@@ -44,6 +44,14 @@ char *describe_process_id(pid_t pid)
     return text;
 }
 
+bool inspected_has_plain_root(const struct inspected *inspected)
+{
+    char root[8];
+
+    /* "/" is the only path of length 1. Any other one means chroot(2). */
+    return readlinkat(inspected->directory, "root", root, sizeof root) == 1;
+}
+
 bool inspection_has_cuda(const struct inspection *inspection, pid_t pid)
 {
     const struct cuda_group *cuda = inspection->request->cuda;

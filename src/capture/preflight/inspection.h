@@ -65,6 +65,9 @@ const struct inspected_inode *inspection_socket(const struct inspection *inspect
 const struct mount_table *inspection_mounts(const struct inspection *inspection,
                                             const struct inspected *inspected);
 
+/* Returns whether a process has the root directory of its mount namespace. */
+bool inspected_has_plain_root(const struct inspected *inspected);
+
 /* Returns whether the process is known to have CUDA state. */
 bool inspection_has_cuda(const struct inspection *inspection, pid_t pid);
 
