@@ -446,32 +446,32 @@ def test_inner_connection_after_criu_was_killed(product):
         wait_until(lambda: f"\n{after_next}\n" in log.text(), "more data")
 
 
-def test_a_checkpoint_is_stopped_and_continued(product):
-    """A user who has stopped all of its processes may continue only the first one."""
+@contextlib.contextmanager
+def stopped_checkpoint(product):
+    """A checkpoint of a new workload, which is stopped while that is frozen and continues afterwards."""
     start(product)
     command = [SNAPSHOTCTL, "--root", product.root, "checkpoint", "w"]
     with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": "capture-frozen:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
         try:
             wait_until(lambda: "(stopped)" in read(f"/proc/{running.pid}/status"), "the end of the dump")
-            for pid in tree(running.pid):
-                os.kill(pid, signal.SIGSTOP)
+            yield running
         finally:
             os.kill(running.pid, signal.SIGCONT)
         equal((running.wait(60), running.stderr.read().count(b"code:")), (0, 0))
 
 
+def test_a_checkpoint_is_stopped_and_continued(product):
+    """A user who has stopped all of its processes may continue only the first one."""
+    with stopped_checkpoint(product) as running:
+        for pid in tree(running.pid):
+            os.kill(pid, signal.SIGSTOP)
+
+
 def test_ctrl_z_does_not_keep_the_source_frozen(product):
-    start(product)
-    command = [SNAPSHOTCTL, "--root", product.root, "checkpoint", "w"]
-    with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": "capture-frozen:stop"},
-                          stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as running:
-        try:
-            wait_until(lambda: "(stopped)" in read(f"/proc/{running.pid}/status"), "the end of the dump")
-            ignored = re.search(r"SigIgn:\s(\w+)", read(f"/proc/{running.pid}/status"))[1]
-        finally:
-            os.kill(running.pid, signal.SIGCONT)
-    equal((int(ignored, 16) >> signal.SIGTSTP - 1 & 1, running.returncode), (1, 0))
+    with stopped_checkpoint(product) as running:
+        ignored = re.search(r"SigIgn:\s(\w+)", read(f"/proc/{running.pid}/status"))[1]
+    equal(int(ignored, 16) >> signal.SIGTSTP - 1 & 1, 1)
 
 
 WAITING_CLIENT = """
