@@ -4,7 +4,7 @@
  * IPv4 sockets before it restores that option, and fails. So the addresses of such sockets are
  * recorded, each as a struct sockaddr_in, and the option is set before CRIU binds to one of them.
  *
- * IP_TRANSPARENT allows such addresses, too, so CRIU is told that it includes IP_FREEBIND.
+ * IP_TRANSPARENT allows such addresses, too, so CRIU sees IP_FREEBIND on these sockets.
  * extra/socket-options.c restores the real values of both.
  */
 #pragma once
