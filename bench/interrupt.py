@@ -23,13 +23,9 @@ libc = ctypes.CDLL(None)
 libc.shmat.restype = ctypes.c_void_p
 address = libc.shmat(libc.shmget(0, ctypes.c_size_t(size), 0o600), None, 0)
 memory = memoryview((ctypes.c_ubyte * size).from_address(address)).cast("B")"""
-FORK = """for _ in range(8):
-    if os.fork() == 0:
-        while True: signal.pause()
-signal.signal("""
 # Stasis copies the first kind, a child of CRIU the second, and CRIU itself the third.
 KINDS = {"private": WORKLOAD, "System V": WORKLOAD.replace(ALLOCATION, SYSTEM_V),
-         "shared by 8 forks": WORKLOAD.replace("signal.signal(", FORK)}
+         "shared by 8 forks": WORKLOAD.replace('os.environ.get("BENCH_FORKS")', "8")}
 
 
 def interrupt(command, environment, delay, pid, log):

@@ -13,6 +13,8 @@ copying. With --touch, as much memory as the program has is used and released be
 that the host has provided it already.
 """
 import argparse
+import contextlib
+import ctypes
 import json
 import mmap
 import os
@@ -25,6 +27,7 @@ import sys
 import tempfile
 import time
 
+PR_SET_CHILD_SUBREAPER = 36
 WORKLOAD = """
 import mmap, os, signal, sys
 size = int(sys.argv[1]) << 20
@@ -32,6 +35,10 @@ block = os.urandom(1 << 20)
 memory = mmap.mmap(-1, size) if os.environ.get("BENCH_SHARED") else bytearray(size)
 for at in range(0, size, 1 << 20):
     memory[at:at + (1 << 20)] = block
+for _ in range(int(os.environ.get("BENCH_FORKS") or 0)):
+    if os.fork() == 0:
+        while True:
+            signal.pause()
 signal.signal(signal.SIGUSR1, lambda *_: print("alive", len(memory), flush=True))
 print("ready", flush=True)
 while True:
@@ -81,13 +88,11 @@ def wait_alive(pid, path):
         time.sleep(0.01)
 
 
-def wait_gone(pid):
-    while pathlib.Path(f"/proc/{pid}").exists():
-        try:
-            os.waitpid(pid, os.WNOHANG)
-        except ChildProcessError:
-            pass
-        time.sleep(0.002)
+def wait_gone(group):
+    """Reaps a process group. This process has adopted its orphans."""
+    with contextlib.suppress(ChildProcessError):
+        while True:
+            os.waitpid(-group, 0)
 
 
 def by_hand(settings, place):
@@ -101,12 +106,13 @@ def by_hand(settings, place):
     touch(settings)
     begin = time.monotonic()
     timed([settings.criu, "dump", "-t", process.pid, "-D", images, "-v2"])
-    process.wait()  # as snapshotctl does: it returns when the source has gone
+    process.wait()
+    wait_gone(process.pid)  # as snapshotctl does: it returns when the source has gone
     dump = time.monotonic() - begin
     touch(settings)
     restore, _ = timed([settings.criu, "restore", "-d", "-D", images, "-v2"])
     wait_alive(process.pid, log)
-    os.kill(process.pid, signal.SIGKILL)
+    os.killpg(process.pid, signal.SIGKILL)
     wait_gone(process.pid)
     shutil.rmtree(images)
     log.unlink()
@@ -154,9 +160,12 @@ def main():
     parser = make_parser(__doc__, megabytes=512, place="/dev/shm")
     parser.add_argument("--touch", action="store_true", help="use memory before each step")
     parser.add_argument("--shared", action="store_true", help="the program has shared memory")
+    parser.add_argument("--forks", type=int, default=0, help="children that share its memory")
     settings = parser.parse_args()
+    os.environ["BENCH_FORKS"] = str(settings.forks)
     os.environ["BENCH_SHARED"] = "1" if settings.shared else ""
     settings.snapshotctl = find(settings.bin, "snapshotctl")
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1)
     hand, own = [], []
     for _ in range(settings.rounds + 1):
         with tempfile.TemporaryDirectory(prefix="stasis-bench-", dir=settings.place) as place:
