@@ -20,17 +20,6 @@
 #include "criu/inside/reserve.h"
 #include "criu/inside/subreapers.h"
 
-/* CRIU's flags for a mapping (criu/include/image.h). */
-enum {
-    MAPPING_VSYSCALL = 1 << 2,
-    MAPPING_CODE = 1 << 3, /* [vdso] */
-    MAPPING_SHARED = 1 << 8,
-    MAPPING_SYSTEM_V = 1 << 10,
-    MAPPING_DATA = 1 << 12, /* [vvar] */
-    MAPPING_GUARD = 1 << 16,
-    MAPPING_SAVED = (1 << 18) - 1, /* all flags that CRIU saves; it uses others internally */
-};
-
 enum { PAGE = 4096, MODE_32_BIT = 2 };
 
 static const uint64_t memory_end = UINT64_C(1) << 47;

@@ -15,22 +15,7 @@
 #include "criu/images/message.h"
 #include "proc/parse.h"
 
-/* CRIU's flags for a mapping (criu/include/image.h). */
-enum {
-    MAPPING_REGULAR = 1 << 0,
-    MAPPING_HEAP = 1 << 5,
-    MAPPING_SHARED_FILE = 1 << 7,
-    MAPPING_PRIVATE_ANONYMOUS = 1 << 9,
-    MAPPING_OF_MEMFD = 1 << 14, /* also of shared anonymous memory */
-    MAPPING_SHMEM = MAPPING_REGULAR | MAPPING_SHARED_FILE | MAPPING_OF_MEMFD,
-    MAPPING_PLAIN = MAPPING_REGULAR | MAPPING_HEAP | MAPPING_PRIVATE_ANONYMOUS,
-};
-
-static bool is_plain(const Criu__Mapping *mapping)
-{
-    return mapping->status & MAPPING_PRIVATE_ANONYMOUS &&
-           !(mapping->status & ~(uint32_t)MAPPING_PLAIN);
-}
+enum { MAPPING_SHMEM = MAPPING_REGULAR | MAPPING_FILE_SHARED | MAPPING_OF_MEMFD };
 
 int criu_images_writable_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
                                 size_t *ret_count, struct error *error)
@@ -48,7 +33,7 @@ int criu_images_writable_memory(int directory, pid_t process, struct criu_memory
         const Criu__Mapping *mapping = memory->mappings[i];
         bool shared = mapping->status == MAPPING_SHMEM;
 
-        if ((shared || is_plain(mapping)) &&
+        if ((shared || image_mapping_is_plain(mapping)) &&
             (mapping->protection & (PROT_WRITE | PROT_EXEC)) == PROT_WRITE)
             areas[count++] = (struct criu_memory_area){mapping->start, mapping->end, shared};
     }
@@ -103,13 +88,6 @@ static bool add_all_advice(Criu__Memory *memory, char *text)
     return added;
 }
 
-static int write_memory(int directory, const char *name, const Criu__Memory *memory)
-{
-    CLEANUP(free_ptr) uint8_t *data = allocate(criu__memory__get_packed_size(memory));
-
-    return image_write(directory, name, MAGIC_MEMORY, data, criu__memory__pack(memory, data));
-}
-
 int criu_images_fix_wiped_memory(int directory, pid_t process, pid_t pid, struct error *error)
 {
     CLEANUP(free_ptr) char *name = text_format("mm-%d.img", (int)process);
@@ -126,7 +104,7 @@ int criu_images_fix_wiped_memory(int directory, pid_t process, pid_t pid, struct
     r = image_read_memory(directory, name, &memory, error);
     if (r < 0)
         return r;
-    r = add_all_advice(memory, text) ? write_memory(directory, name, memory) : 0;
+    r = add_all_advice(memory, text) ? image_write_memory(directory, name, memory, error) : 0;
     criu__memory__free_unpacked(memory, NULL);
-    return r < 0 ? error_set(error, "system", r, "Can't change %s", name) : 0;
+    return r;
 }

@@ -7,10 +7,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
 
-enum { HEAD_BYTES = 16 << 10 };
+enum { HEAD_BYTES = 16 << 10, PAGE = 4096 };
 
 static bool take_number(struct image *image, uint32_t *ret)
 {
@@ -163,6 +164,80 @@ int image_read_memory(int directory, const char *name, Criu__Memory **ret_memory
 
     *ret_memory =
         read_only_message(directory, name, MAGIC_MEMORY, &criu__memory__descriptor, &r, error);
+    return r;
+}
+
+int image_write_memory(int directory, const char *name, const Criu__Memory *memory,
+                       struct error *error)
+{
+    CLEANUP(free_ptr) uint8_t *data = allocate(criu__memory__get_packed_size(memory));
+    int r = image_write(directory, name, MAGIC_MEMORY, data, criu__memory__pack(memory, data));
+
+    return r < 0
+               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't change %s", name)
+               : 0;
+}
+
+bool image_mapping_is_plain(const Criu__Mapping *mapping)
+{
+    return (mapping->status & ~(uint32_t)(MAPPING_REGULAR | MAPPING_OF_HEAP)) ==
+           MAPPING_PRIVATE_ANONYMOUS;
+}
+
+int image_read_pages(int directory, uint32_t process, struct page_runs *runs, uint32_t *ret_file,
+                     struct error *error)
+{
+    CLEANUP(free_ptr) char *name = text_format("pagemap-%u.img", process);
+    CLEANUP(image_done) struct image image = IMAGE_INIT;
+    Criu__PageList *list;
+    const uint8_t *message;
+    uint32_t file;
+    size_t length;
+    int more, r = image_open(directory, name, MAGIC_PAGES, &image, error);
+
+    if (r < 0)
+        return r;
+    message = image_first(&image, &length);
+    list = message ? criu__page_list__unpack(NULL, length, message) : NULL;
+    if (!list)
+        return error_set(error, "criu-images", EBADMSG, "Can't decode %s", name);
+    file = list->pages_id;
+    criu__page_list__free_unpacked(list, NULL);
+    while ((more = image_next(&image, &message, &length)) > 0) {
+        Criu__PageRun *run;
+
+        if (ARRAY_GROW(runs->runs, runs->count) < 0)
+            return error_set(error, "out-of-memory", ENOMEM, "Too many pieces of memory");
+        run = criu__page_run__unpack(NULL, length, message);
+        if (!run)
+            return error_set(error, "criu-images", EBADMSG, "Can't decode %s", name);
+        runs->runs[runs->count++] = (struct page_run){
+            run->address, run->address + (run->has_count ? run->count : run->old_count) * PAGE};
+        criu__page_run__free_unpacked(run, NULL);
+    }
+    if (more < 0)
+        return error_set(error, "criu-images", more, "Can't decode %s", name);
+    if (ret_file)
+        *ret_file = file;
+    return 0;
+}
+
+int image_for_each_process(int directory,
+                           int (*step)(void *context, uint32_t process, struct error *error),
+                           void *context, struct error *error)
+{
+    CLEANUP(image_done) struct image image = IMAGE_INIT;
+    CLEANUP(image_free_process) Criu__ProcessEntry *process = NULL;
+    int r = image_open(directory, "pstree.img", MAGIC_TREE, &image, error), more;
+
+    while (r == 0 && (more = image_next_process(&image, &process)) != 0) {
+        CLEANUP(free_ptr) char *name = more > 0 ? text_format("mm-%u.img", process->pid) : NULL;
+
+        if (more < 0)
+            return error_set(error, "criu-images", EBADMSG, "Can't decode pstree.img");
+        if (faccessat(directory, name, F_OK, 0) == 0)
+            r = step(context, process->pid, error);
+    }
     return r;
 }
 

@@ -10,6 +10,7 @@
 #include "basic/error.h"
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
+#include "proc/pagemap.h"
 
 /* The first number of all images but the inventory. */
 #define MAGIC_COMMON UINT32_C(0x54564319)
@@ -30,6 +31,23 @@ enum image_magic {
     MAGIC_FILE_LOCKS = 0x54323616,
     MAGIC_TERMINALS = 0x59453036,
     MAGIC_TCP_STREAM = 0x51465506,
+};
+
+/* CRIU's flags for a mapping (criu/include/image.h). */
+enum {
+    MAPPING_REGULAR = 1 << 0,
+    MAPPING_VSYSCALL = 1 << 2,
+    MAPPING_CODE = 1 << 3, /* [vdso] */
+    MAPPING_OF_HEAP = 1 << 5,
+    MAPPING_FILE_PRIVATE = 1 << 6,
+    MAPPING_FILE_SHARED = 1 << 7,
+    MAPPING_SHARED = 1 << 8,
+    MAPPING_PRIVATE_ANONYMOUS = 1 << 9,
+    MAPPING_SYSTEM_V = 1 << 10,
+    MAPPING_DATA = 1 << 12,     /* [vvar] */
+    MAPPING_OF_MEMFD = 1 << 14, /* also of shared anonymous memory */
+    MAPPING_GUARD = 1 << 16,
+    MAPPING_SAVED = (1 << 18) - 1, /* all flags that CRIU saves; it uses others internally */
 };
 
 /* A larger image is refused, in bytes. */
@@ -75,6 +93,24 @@ void image_free_process(Criu__ProcessEntry **process);
  * criu__memory__free_unpacked(). "criu-images". */
 int image_read_memory(int directory, const char *name, Criu__Memory **ret_memory,
                       struct error *error);
+
+/* Replaces an image mm-N.img. "disk-full", "system". */
+int image_write_memory(int directory, const char *name, const Criu__Memory *memory,
+                       struct error *error);
+
+/* Whether a mapping is private anonymous memory that CRIU treats in no special way. */
+bool image_mapping_is_plain(const Criu__Mapping *mapping);
+
+/* Appends the pages that the images have of a process, from pagemap-N.img. `ret_file` (may be NULL)
+ * is the number of the file with their contents. "criu-images", "out-of-memory". */
+int image_read_pages(int directory, uint32_t process, struct page_runs *runs, uint32_t *ret_file,
+                     struct error *error);
+
+/* Calls `step` for each process that has memory, until it fails. A process that had ended has none.
+ * "criu-images". */
+int image_for_each_process(int directory,
+                           int (*step)(void *context, uint32_t process, struct error *error),
+                           void *context, struct error *error);
 
 /* Reads core-N.img: registers, credentials and signals of a thread. The caller frees it with
  * image_free_core(). "criu-images". */

@@ -15,15 +15,6 @@
 #include "criu/images/message.h"
 #include "criu/inside/reserve.h"
 
-/* CRIU's flags for a mapping (criu/include/image.h). */
-enum {
-    MAPPING_REGULAR = 1 << 0,
-    MAPPING_PRIVATE_ANONYMOUS = 1 << 9,
-    MAPPING_GUARD = 1 << 16,
-};
-
-enum { PAGE = 4096 };
-
 static const uint64_t block_size = UINT64_C(1) << 30;
 
 struct reservation {
@@ -125,74 +116,42 @@ static int split_mapping(struct reservation *reservation, uint32_t process,
     return r == 0 && kept < mapping->end ? add_kept_piece(pieces, mapping, kept, mapping->end) : r;
 }
 
-static int write_memory(const struct reservation *reservation, const char *name,
-                        Criu__Memory *memory, const struct pieces *pieces)
+static int split_mappings(struct reservation *reservation, uint32_t process,
+                          const Criu__Memory *memory, struct pieces *pieces, struct error *error)
 {
-    Criu__Memory changed = *memory;
-    CLEANUP(free_ptr) uint8_t *data = NULL;
-
-    changed.mappings = pieces->list;
-    changed.n_mappings = pieces->count;
-    data = allocate(criu__memory__get_packed_size(&changed));
-    return image_write(reservation->directory, name, MAGIC_MEMORY, data,
-                       criu__memory__pack(&changed, data));
-}
-
-static int reserve_memory(struct reservation *reservation, const char *name, uint32_t process,
-                          Criu__Memory *memory)
-{
-    CLEANUP(pieces_done) struct pieces pieces = {0};
-    size_t before = reservation->count;
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < memory->n_mappings; i++) {
         const Criu__Mapping *mapping = memory->mappings[i];
 
         r = can_be_reserved(mapping)
-                ? split_mapping(reservation, process, mapping, &pieces)
-                : add_kept_piece(&pieces, mapping, mapping->start, mapping->end);
+                ? split_mapping(reservation, process, mapping, pieces)
+                : add_kept_piece(pieces, mapping, mapping->start, mapping->end);
     }
-    return r == 0 && reservation->count > before ? write_memory(reservation, name, memory, &pieces)
-                                                 : r;
+    return r < 0 ? error_set(error, "out-of-memory", r, "Too many mappings") : 0;
 }
 
-static int reserve_process_memory(struct reservation *reservation, uint32_t process,
-                                  struct error *error)
+static int reserve_process_memory(void *context, uint32_t process, struct error *error)
 {
+    struct reservation *reservation = context;
     CLEANUP(free_ptr) char *name = text_format("mm-%u.img", process);
+    CLEANUP(pieces_done) struct pieces pieces = {0};
+    size_t before = reservation->count;
     Criu__Memory *memory;
     int r = image_read_memory(reservation->directory, name, &memory, error);
 
     if (r < 0)
         return r;
-    r = reserve_memory(reservation, name, process, memory);
-    criu__memory__free_unpacked(memory, NULL);
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't change %s", name)
-               : 0;
-}
+    r = split_mappings(reservation, process, memory, &pieces, error);
+    if (r == 0 && reservation->count > before) {
+        Criu__Memory changed = *memory;
 
-static int mark_pages(struct reservation *reservation, uint32_t process, struct error *error)
-{
-    CLEANUP(free_ptr) char *name = text_format("pagemap-%u.img", process);
-    CLEANUP(image_done) struct image image = IMAGE_INIT;
-    const uint8_t *message;
-    size_t length;
-    int more, r = image_open(reservation->directory, name, MAGIC_PAGES, &image, error);
-
-    if (r < 0)
-        return r;
-    (void)image_first(&image, &length); /* the first message names the file with the pages */
-    while ((more = image_next(&image, &message, &length)) > 0) {
-        Criu__PageRun *run = criu__page_run__unpack(NULL, length, message);
-
-        if (!run)
-            return error_set(error, "criu-images", EBADMSG, "Can't decode %s", name);
-        memory_blocks_mark(reservation->blocks, run->address,
-                           run->address + (run->has_count ? run->count : run->old_count) * PAGE);
-        criu__page_run__free_unpacked(run, NULL);
+        changed.mappings = pieces.list;
+        changed.n_mappings = pieces.count;
+        r = image_write_memory(reservation->directory, name, &changed, error);
     }
-    return more < 0 ? error_set(error, "criu-images", more, "Can't decode %s", name) : 0;
+    criu__memory__free_unpacked(memory, NULL);
+    return r;
 }
 
 static int mark_guards(struct reservation *reservation, uint32_t process, struct error *error)
@@ -215,31 +174,15 @@ static int mark_guards(struct reservation *reservation, uint32_t process, struct
     return 0;
 }
 
-static int mark_used_memory(struct reservation *reservation, uint32_t process, struct error *error)
+static int mark_used_memory(void *context, uint32_t process, struct error *error)
 {
-    int r = mark_pages(reservation, process, error);
+    struct reservation *reservation = context;
+    CLEANUP(page_runs_done) struct page_runs pages = PAGE_RUNS_INIT;
+    int r = image_read_pages(reservation->directory, process, &pages, NULL, error);
 
+    for (size_t i = 0; i < pages.count; i++)
+        memory_blocks_mark(reservation->blocks, pages.runs[i].start, pages.runs[i].end);
     return r < 0 ? r : mark_guards(reservation, process, error);
-}
-
-/* Calls `step` for each process that has memory. A process that had ended has none. */
-static int for_each_process(struct reservation *reservation,
-                            int (*step)(struct reservation *, uint32_t, struct error *),
-                            struct error *error)
-{
-    CLEANUP(image_done) struct image image = IMAGE_INIT;
-    CLEANUP(image_free_process) Criu__ProcessEntry *process = NULL;
-    int r = image_open(reservation->directory, "pstree.img", MAGIC_TREE, &image, error), more;
-
-    while (r == 0 && (more = image_next_process(&image, &process)) != 0) {
-        CLEANUP(free_ptr) char *name = more > 0 ? text_format("mm-%u.img", process->pid) : NULL;
-
-        if (more < 0)
-            return error_set(error, "criu-images", EBADMSG, "Can't decode pstree.img");
-        if (faccessat(reservation->directory, name, F_OK, 0) == 0)
-            r = step(reservation, process->pid, error);
-    }
-    return r;
 }
 
 static int write_records(const struct reservation *reservation, struct error *error)
@@ -261,10 +204,10 @@ int criu_images_reserve(int directory, struct memory_blocks *blocks, struct erro
     struct reservation reservation = {.directory = directory, .blocks = blocks};
     /* All processes are marked before any is split, so that a parent and its child get equal pieces
      * and can still share pages. */
-    int r = for_each_process(&reservation, mark_used_memory, error);
+    int r = image_for_each_process(directory, mark_used_memory, &reservation, error);
 
     if (r == 0)
-        r = for_each_process(&reservation, reserve_process_memory, error);
+        r = image_for_each_process(directory, reserve_process_memory, &reservation, error);
     if (r == 0 && reservation.count > 0)
         r = write_records(&reservation, error);
     free(reservation.records);

@@ -16,9 +16,6 @@
 #include "criu/images/message.h"
 #include "criu/images/remapped.h"
 
-/* CRIU's flags for a mapping of a file (criu/include/image.h). */
-enum { MAPPING_FILE_PRIVATE = 1 << 6, MAPPING_FILE_SHARED = 1 << 7 };
-
 enum { PAGE = 4096 };
 
 struct resized_file {
