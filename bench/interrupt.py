@@ -23,7 +23,7 @@ libc = ctypes.CDLL(None)
 libc.shmat.restype = ctypes.c_void_p
 address = libc.shmat(libc.shmget(0, ctypes.c_size_t(size), 0o600), None, 0)
 memory = memoryview((ctypes.c_ubyte * size).from_address(address)).cast("B")"""
-# Stasis copies the first kind, a child of CRIU the second, and CRIU itself the third.
+# A child of CRIU copies the second kind, and Stasis the others.
 KINDS = {"private": WORKLOAD, "System V": WORKLOAD.replace(ALLOCATION, SYSTEM_V),
          "shared by 8 forks": WORKLOAD.replace('os.environ.get("BENCH_FORKS")', "8")}
 

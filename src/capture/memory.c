@@ -36,7 +36,7 @@ void capture_memory_report_criu(void *context)
     const struct memory_selection *selection = &capture->memory.selection;
     const struct progress progress = phases_progress(capture->request->reporter);
     uint64_t all = estimate_memory(&capture->source.tree);
-    uint64_t omitted = selection->bytes + selection->shared_bytes, done;
+    uint64_t omitted = selection->bytes + selection->repeated_bytes, done;
     CLEANUP(tree_done) struct tree images = TREE_INIT;
 
     if (tree_read(capture->snapshot.stored, &images, NULL) < 0)
@@ -61,9 +61,7 @@ static int select_memory(struct capture *capture, struct error *error)
 
         if (process->state != 'Z' && process->state != 'X')
             processes[count++] = (struct memory_process){
-                .pid = process->pid,
-                .inner = capture_source_inner_pid(&capture->source, process),
-                .parent = process->ppid};
+                .pid = process->pid, .inner = capture_source_inner_pid(&capture->source, process)};
     }
     return memory_select(processes, count, &capture->memory.selection, error);
 }
@@ -74,7 +72,7 @@ static int start_memory_save(struct capture *capture, struct error *error)
     struct bulk_writer *bulk;
     int r = select_memory(capture, error);
 
-    if (r < 0 || memory->selection.count + memory->selection.shared_count == 0)
+    if (r < 0 || memory->selection.count == 0)
         return r;
     r = memory_selection_announce(&memory->selection, capture->snapshot.images, error);
     if (r < 0)
@@ -92,16 +90,12 @@ int capture_memory_start(struct capture *capture, struct error *error)
 
 static int finish_memory_save(struct capture *capture, struct error *error)
 {
-    const struct memory_selection *selection = &capture->memory.selection;
     const struct progress progress = phases_progress(capture->request->reporter);
-    int r;
 
     /* CRIU has read this file, and it isn't part of the snapshot. */
     if (unlinkat(capture->snapshot.images, BULK_MEMORY_FILE, 0) < 0)
         return error_set(error, "system", errno, "Can't remove " BULK_MEMORY_FILE);
-    r = criu_images_share_pages(capture->snapshot.images, capture->snapshot.stored,
-                                selection->shared, selection->shared_count, error);
-    return r < 0 ? r : memory_save_finish(capture->memory.save, &progress, error);
+    return memory_save_finish(capture->memory.save, &progress, error);
 }
 
 int capture_memory_finish(struct capture *capture, struct error *error)

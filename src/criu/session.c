@@ -66,11 +66,9 @@ static const struct {
     enum criu_stop stop;
 } stops[] = {
     /* The first question that CRIU asks when all processes are stopped. */
-    {"query-ext-files", CRIU_STOP_FROZEN},
-    {"post-dump", CRIU_STOP_POST_DUMP},
-    {"setup-namespaces", CRIU_STOP_NAMESPACES},
-    {"post-restore", CRIU_STOP_RESTORED},
-    {"pre-resume", CRIU_STOP_READY},
+    {"query-ext-files", CRIU_STOP_FROZEN}, {"post-dump", CRIU_STOP_POST_DUMP},
+    {"pre-restore", CRIU_STOP_PREPARED},   {"setup-namespaces", CRIU_STOP_NAMESPACES},
+    {"post-restore", CRIU_STOP_RESTORED},  {"pre-resume", CRIU_STOP_READY},
 };
 
 static void free_response(Criu__Response **response)
@@ -156,8 +154,7 @@ static int session_send(struct criu_session *session, const Criu__Request *reque
     return 0;
 }
 
-/* CRIU's process id in this pid namespace; 0: it has ended. */
-static pid_t session_pid(const struct criu_session *session)
+pid_t criu_session_pid(const struct criu_session *session)
 {
     struct pid_levels levels;
 
@@ -173,7 +170,7 @@ static void session_look_after(struct criu_session *session)
      * stopped on purpose, and restored processes may be. */
     (void)syscall(SYS_pidfd_send_signal, session->process, SIGCONT, NULL, 0);
     if (session->saves)
-        process_tree_continue(getpid(), session_pid(session));
+        process_tree_continue(getpid(), criu_session_pid(session));
     if (!session->revoked || session->killed ||
         clock_seconds_since(session->revoked) < UNDO_SECONDS)
         return;
@@ -197,7 +194,7 @@ static void forbid_file_growth(pid_t pid)
 static void session_revoke(struct criu_session *session, int result, struct error *reason)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
-    pid_t pid = session_pid(session);
+    pid_t pid = criu_session_pid(session);
 
     session->result = result;
     error_move(&session->reason, reason);

@@ -32,6 +32,7 @@ enum network_lock {
 enum criu_stop {
     CRIU_STOP_FROZEN,     /* dump: all processes are stopped, nothing is saved yet */
     CRIU_STOP_POST_DUMP,  /* dump: everything is saved, the processes are still stopped */
+    CRIU_STOP_PREPARED,   /* restore: CRIU has read its images, and not created a process yet */
     CRIU_STOP_NAMESPACES, /* restore: the first process and its namespaces exist */
     /* Restore: all processes exist and are stopped; they still have the credentials, labels and
      * seccomp filters of CRIU. */
@@ -111,6 +112,9 @@ int criu_session_restore(struct criu_session *session, const struct criu_restore
  */
 int criu_session_reach(struct criu_session *session, enum criu_stop stop, pid_t *ret_pid,
                        struct error *error);
+
+/* Returns CRIU's process id in this pid namespace; 0: it has ended. */
+pid_t criu_session_pid(const struct criu_session *session);
 
 /* Checks that CRIU and its parent still run. If CRIU was killed, the kernel has let the processes
  * run, while the caller believes that they are frozen. "criu-died". */

@@ -26,7 +26,8 @@ const char *extent_kind_name(unsigned kind)
     static const char *const names[] = {[EXTENT_PROCESS] = "process",
                                         [EXTENT_SHARED] = "shared",
                                         [EXTENT_DEVICE] = "device",
-                                        [EXTENT_FILE] = "file"};
+                                        [EXTENT_FILE] = "file",
+                                        [EXTENT_FORKED] = "forked"};
 
     return kind < sizeof names / sizeof names[0] ? names[kind] : NULL;
 }
@@ -41,7 +42,8 @@ char *extent_describe(const struct extent *extent)
     static const char *const owners[] = {[EXTENT_PROCESS] = "memory of process",
                                          [EXTENT_SHARED] = "shared memory of process",
                                          [EXTENT_DEVICE] = "device memory of process",
-                                         [EXTENT_FILE] = "contents of file"};
+                                         [EXTENT_FILE] = "contents of file",
+                                         [EXTENT_FORKED] = "forked memory of set"};
     const char *owner = extent_kind_name(extent->kind) ? owners[extent->kind] : "memory of unknown";
 
     return text_format("%s %" PRIu64 " from 0x%" PRIx64 " to 0x%" PRIx64, owner, extent->owner,
@@ -82,8 +84,9 @@ static int check_extent_owner(const struct extent *extent, struct error *error)
     /* Readers convert the owner to a pid_t. */
     if (extent->owner == 0 || extent->owner > INT_MAX)
         return reject_extent(extent,
-                             extent->kind == EXTENT_FILE ? "has an invalid file number"
-                                                         : "has an invalid process id",
+                             extent->kind == EXTENT_FILE     ? "has an invalid file number"
+                             : extent->kind == EXTENT_FORKED ? "has an invalid set number"
+                                                             : "has an invalid process id",
                              error);
     if (extent->length == 0)
         return reject_extent(extent, "is empty", error);

@@ -28,8 +28,8 @@ enum extent_kind {
     EXTENT_SHARED = 2,  /* shared memory: a process that has mapped it; an address there */
     EXTENT_DEVICE = 3,  /* device memory of a process: its id; an offset in the sequence of its
                            objects (gpumem/objects.h) */
-    EXTENT_FILE =
-        4, /* contents of a file: its number in the snapshot's archives; an offset in it */
+    EXTENT_FILE = 4,    /* contents of a file: its number in the archives; an offset in it */
+    EXTENT_FORKED = 5, /* pages that are shared since a fork: the number of their set; an address */
     EXTENT_KINDS,
 };
 
@@ -60,7 +60,7 @@ struct extent_shards {
     size_t count;
 };
 
-/* "process", "shared", "device" or "file"; NULL for an unknown kind. */
+/* "process", "shared", "device", "file" or "forked"; NULL for an unknown kind. */
 const char *extent_kind_name(unsigned kind);
 
 /* Returns the bytes that a valid extent takes in its shard: `stored`, and zeros up to the end of a

@@ -42,7 +42,7 @@ static int read_extents_ahead(void *context, unsigned thread, const atomic_bool 
         while (extent_cursor_next(&cursor, &extent, error) > 0) {
             size_t length = extent.stored < PIECE ? extent.stored : PIECE;
 
-            /* Device memory comes last in the index, and the GPU worker reads it already. */
+            /* The other kinds come last in the index, and others read them already. */
             if (extent.kind > EXTENT_SHARED ||
                 atomic_fetch_add(&ahead->bytes, length) > BYTES_MAXIMUM)
                 return 0;

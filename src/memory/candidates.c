@@ -146,27 +146,6 @@ int candidates_find(const struct memory_process *processes, size_t count,
     return 0;
 }
 
-const struct candidate *candidates_find_overlap(const struct candidates *candidates, size_t process,
-                                                uint64_t start, uint64_t end)
-{
-    const struct candidate *list = candidates->list;
-    size_t low = 0, high = candidates->count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (list[middle].process < process ||
-            (list[middle].process == process && list[middle].end <= start))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return start < end && low < candidates->count && list[low].process == process &&
-                   list[low].start < end
-               ? &list[low]
-               : NULL;
-}
-
 void candidates_done(struct candidates *candidates)
 {
     free(candidates->list);

@@ -39,8 +39,4 @@ struct candidates {
 int candidates_find(const struct memory_process *processes, size_t count,
                     struct candidates *ret_candidates, struct error *error);
 
-/* Returns the first candidate of the process with this index that overlaps the range, or NULL. */
-const struct candidate *candidates_find_overlap(const struct candidates *candidates, size_t process,
-                                                uint64_t start, uint64_t end);
-
 void candidates_done(struct candidates *candidates);

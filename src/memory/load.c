@@ -10,6 +10,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
 #include "basic/text.h"
@@ -50,8 +51,9 @@ struct loading {
     const struct progress *progress;
     struct destination *destinations;
     size_t count;
-    uint64_t total;
-    bool collapses; /* the threads ask for huge pages themselves (copy/collapse.h) */
+    uint64_t first, end; /* numbers of the extents that are loaded */
+    uint64_t total;      /* their bytes */
+    bool collapses;      /* the threads ask for huge pages themselves (copy/collapse.h) */
     atomic_uint_least64_t next, done;
 };
 
@@ -97,13 +99,23 @@ static struct destination *find_destination(const struct loading *loading,
     return extent->length <= area->end - extent->start ? destination : NULL;
 }
 
+/* Returns where an extent begins in the destination that find_destination() has returned. */
+static uint64_t find_address(const struct destination *destination, const struct extent *extent)
+{
+    const struct criu_memory_area *area = find_area(destination, extent->start);
+
+    return area->address + (extent->start - area->start);
+}
+
 static int write_process_memory(const struct destination *destination, const struct extent *extent,
                                 const char *data, struct error *error)
 {
+    uint64_t address = find_address(destination, extent);
+
     /* The kernel may write less than requested, so this repeats the call. */
     for (uint64_t done = 0; done < extent->length;) {
         struct iovec from = {(char *)(uintptr_t)data + done, extent->length - done};
-        struct iovec to = {(void *)(uintptr_t)(extent->start + done), from.iov_len};
+        struct iovec to = {(void *)(uintptr_t)(address + done), from.iov_len};
         ssize_t n = process_vm_writev(destination->pid, &from, 1, &to, 1, 0);
 
         if (n <= 0) {
@@ -190,6 +202,7 @@ static int prepare_pages(const struct loading *loading, const struct extent *ext
     for (size_t i = 0; r == 0 && i < count; i += adjacent ? adjacent : 1) {
         struct extent whole = extents[i];
         struct destination *destination;
+        uint64_t address;
 
         adjacent = count_adjacent(extents + i, count - i);
         if (adjacent == 0)
@@ -199,9 +212,10 @@ static int prepare_pages(const struct loading *loading, const struct extent *ext
         destination = find_destination(loading, &whole);
         if (!destination || atomic_load(&destination->small_pages))
             continue;
+        address = find_address(destination, &whole);
         r = verify_process(open_process, destination, error);
         if (r == 0 && huge_pages_provide(&open_process->pace, destination->pid, open_process->pidfd,
-                                         whole.start, whole.start + whole.length) < 0)
+                                         address, address + whole.length) < 0)
             atomic_store(&destination->small_pages, true);
     }
     return r;
@@ -217,17 +231,17 @@ static int report_progress(struct loading *loading, struct error *error)
     return r;
 }
 
-/* Reads up to SLICE_EXTENTS extents with memory of processes, which come first in the index.
- * Returns their number. */
+/* Reads up to SLICE_EXTENTS extents, and returns their number. */
 static int read_slice(const struct loading *loading, uint64_t first, struct extent *extents,
                       struct error *error)
 {
     struct extent_cursor cursor;
+    uint64_t left = loading->end - first;
     int count = 0, r;
 
-    extent_cursor_slice(loading->index, first, SLICE_EXTENTS, &cursor);
-    while ((r = extent_cursor_next(&cursor, &extents[count], error)) > 0 &&
-           extents[count].kind <= EXTENT_SHARED)
+    extent_cursor_slice(loading->index, first, left < SLICE_EXTENTS ? left : SLICE_EXTENTS,
+                        &cursor);
+    while ((r = extent_cursor_next(&cursor, &extents[count], error)) > 0)
         count++;
     return r < 0 ? r : count;
 }
@@ -258,7 +272,7 @@ static int load_slices(void *context, unsigned index, const atomic_bool *stop, s
 
     while (r == 0 && !atomic_load(stop)) {
         uint64_t first = atomic_fetch_add(&loading->next, SLICE_EXTENTS);
-        int count = first < loading->index->count ? read_slice(loading, first, extents, error) : 0;
+        int count = first < loading->end ? read_slice(loading, first, extents, error) : 0;
 
         if (count <= 0)
             return count;
@@ -302,6 +316,33 @@ static int find_destinations(struct loading *loading, struct error *error)
     return 0;
 }
 
+/* Each set of forked pages is a destination, with its slots as the areas. */
+static int find_pool_destinations(struct loading *loading, struct error *error)
+{
+    const struct memory_load *load = loading->load;
+    const struct fork_pool *pool = load->pool;
+    struct destination *destination = NULL;
+
+    loading->destinations = calloc(pool->slot_count + 1, sizeof *loading->destinations);
+    if (!loading->destinations)
+        return error_set(error, "out-of-memory", ENOMEM, "Too many mappings");
+    for (size_t i = 0; i < pool->slot_count; i++) {
+        const struct pool_step *slot = &pool->slots[i];
+
+        if (!destination || destination->owner != slot->set) {
+            destination = &loading->destinations[loading->count++];
+            *destination = (struct destination){.pid = load->processes->pid,
+                                                .start_time = load->processes->start_time,
+                                                .owner = slot->set};
+        }
+        if (ARRAY_GROW(destination->areas, destination->count) < 0)
+            return error_set(error, "out-of-memory", ENOMEM, "Too many mappings");
+        destination->areas[destination->count++] = (struct criu_memory_area){
+            .start = slot->start, .end = slot->end, .address = load->pool_address + slot->offset};
+    }
+    return 0;
+}
+
 /* Allocates one small page at an address within an extent. */
 static int touch_extent(const struct loading *loading, struct extent extent, uint64_t address,
                         struct open_process *open_process, struct error *error)
@@ -329,9 +370,9 @@ static int keep_gaps_unallocated(const struct loading *loading, struct error *er
     struct extent_cursor cursor;
     int r;
 
-    extent_cursor_slice(loading->index, 0, UINT64_MAX, &cursor);
+    extent_cursor_slice(loading->index, loading->first, loading->end - loading->first, &cursor);
     while ((r = extent_cursor_next(&cursor, &extent, error)) >= 0) {
-        bool more = r > 0 && extent.kind == EXTENT_PROCESS;
+        bool more = r > 0 && extent.kind != EXTENT_SHARED;
         uint64_t end = previous.start + previous.length;
         bool gap = !more || extent.owner != previous.owner || extent.start != end;
 
@@ -353,21 +394,28 @@ static int run_memory_load(void *context, const struct progress *progress, struc
     struct loading *loading = context;
 
     loading->progress = progress;
+    loading->next = loading->first;
     loading->collapses = copy_threads(0) <= COLLAPSE_THREADS_MAXIMUM && huge_pages_on_request();
     return parallel_run(read_queue_threads(loading->load->bulk), load_slices, loading, error);
 }
 
-/* Adds up the memory of processes, which comes first in the index. */
-static int count_memory(const struct extent_index *index, uint64_t *ret_bytes, struct error *error)
+/* Finds the extents to load, and adds up their bytes. The index is sorted by kind. */
+static int find_extents(struct loading *loading, struct error *error)
 {
+    const unsigned lowest = loading->load->pool ? EXTENT_FORKED : EXTENT_PROCESS;
+    const unsigned highest = loading->load->pool ? EXTENT_FORKED : EXTENT_SHARED;
     struct extent_cursor cursor;
     struct extent extent;
     int r;
 
-    *ret_bytes = 0;
-    extent_cursor_slice(index, 0, UINT64_MAX, &cursor);
-    while ((r = extent_cursor_next(&cursor, &extent, error)) > 0 && extent.kind <= EXTENT_SHARED)
-        *ret_bytes += extent.length;
+    extent_cursor_slice(loading->index, 0, UINT64_MAX, &cursor);
+    while ((r = extent_cursor_next(&cursor, &extent, error)) > 0 && extent.kind <= highest) {
+        loading->end++;
+        if (extent.kind < lowest)
+            loading->first++;
+        else
+            loading->total += extent.length;
+    }
     return r < 0 ? r : 0;
 }
 
@@ -377,11 +425,11 @@ int memory_load(const struct memory_load *load, const struct progress *progress,
     CLEANUP(free_destinations)
     struct loading loading = {.load = load, .index = bulk_index(load->bulk)};
     CLEANUP(huge_pages_end) struct leaf huge_pages = LEAF_INIT;
-    int r = count_memory(loading.index, &loading.total, error);
+    int r = find_extents(&loading, error);
 
     if (r < 0 || loading.total == 0)
         return r;
-    r = find_destinations(&loading, error);
+    r = load->pool ? find_pool_destinations(&loading, error) : find_destinations(&loading, error);
     if (r < 0)
         return r;
     /* Many threads can't ask for huge pages themselves (copy/collapse.h). */

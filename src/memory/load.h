@@ -7,6 +7,7 @@
 #pragma once
 
 #include "copy/progress.h"
+#include "criu/images/forked-pages.h"
 #include "image/bulk.h"
 #include "memory/select.h"
 
@@ -17,6 +18,10 @@ struct memory_load {
     size_t count;
     /* The machine's setting for huge pages may change meanwhile (cuda/huge-pages.h). */
     bool may_enable_huge_pages;
+    /* With a pool, the pages that processes share since a fork are loaded instead of all others.
+     * The only process is CRIU then, which has the pool at this address. */
+    const struct fork_pool *pool;
+    uint64_t pool_address;
 };
 
 /* Returns when all memory is in place. Errors: "snapshot-damaged", "snapshot-read",

@@ -2,8 +2,10 @@
 #include "memory/save.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #include "basic/text.h"
 #include "copy/engine.h"
@@ -20,24 +22,50 @@ struct memory_save {
     struct helper *helper;
 };
 
+/* process_vm_readv(2) pins the pages that it reads, and the kernel gives a process its own copy of
+ * a shared page before it pins it. The source would need that memory twice. /proc/PID/mem is
+ * slower, but leaves the pages shared. */
+static ssize_t read_forked_memory(pid_t pid, void *data, size_t size, uint64_t address)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/mem", (int)pid);
+    CLEANUP(close_fd) int memory = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = memory < 0 ? -1 : pread(memory, data, size, (off_t)address);
+
+    return n < 0 ? -errno : n;
+}
+
+static ssize_t read_own_memory(pid_t pid, void *data, size_t size, uint64_t address)
+{
+    ssize_t n = process_vm_readv(pid, &(struct iovec){data, size}, 1,
+                                 &(struct iovec){(void *)(uintptr_t)address, size}, 1, 0);
+
+    return n < 0 ? -errno : n;
+}
+
+int memory_range_read(const struct memory_range *range, uint64_t offset, void *data, size_t size,
+                      struct error *error)
+{
+    for (size_t done = 0; done < size;) {
+        ssize_t n = (range->set ? read_forked_memory : read_own_memory)(
+            range->pid, (char *)data + done, size - done, range->start + offset + done);
+
+        if (n <= 0)
+            return error_set(error, "process-unreadable", n < 0 ? (int)n : EFAULT,
+                             "Can't read memory of process %d", (int)range->pid);
+        done += (size_t)n;
+    }
+    return 0;
+}
+
 static int read_memory(void *context, struct copy_request *request)
 {
     const struct memory_save *save = context;
-    const struct memory_range *range = &save->selection->ranges[request->object];
+    int r = memory_range_read(&save->selection->ranges[request->object], request->offset,
+                              request->buffer, request->length, &request->error);
 
-    while (request->moved < request->length) {
-        struct iovec to = {(char *)request->buffer + request->moved,
-                           request->length - request->moved};
-        struct iovec from = {(void *)(uintptr_t)(range->start + request->offset + request->moved),
-                             to.iov_len};
-        ssize_t n = process_vm_readv(range->pid, &to, 1, &from, 1, 0);
-
-        if (n <= 0)
-            return error_set(&request->error, "process-unreadable", n < 0 ? errno : EFAULT,
-                             "Can't read memory of process %d", (int)range->pid);
-        request->moved += (uint64_t)n;
-    }
-    return 0;
+    if (r == 0)
+        request->moved = request->length;
+    return r;
 }
 
 static char *name_memory(void *context, const struct copy_request *request)
@@ -54,6 +82,8 @@ static struct extent identify_memory(void *context, size_t object)
     const struct memory_save *save = context;
     const struct memory_range *range = &save->selection->ranges[object];
 
+    if (range->set)
+        return (struct extent){.kind = EXTENT_FORKED, .owner = range->set, .start = range->start};
     return (struct extent){.kind = range->inode ? EXTENT_SHARED : EXTENT_PROCESS,
                            .owner = (uint64_t)range->inner,
                            .start = range->start};

@@ -11,6 +11,10 @@
 #include "image/bulk-writer.h"
 #include "memory/select.h"
 
+/* Reads `size` bytes from `offset` in a selected range. Error: "process-unreadable". */
+int memory_range_read(const struct memory_range *range, uint64_t offset, void *data, size_t size,
+                      struct error *error);
+
 struct memory_save;
 
 /* Starts the copy and returns at once. `selection`, which must not be empty, and `bulk` must

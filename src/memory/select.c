@@ -10,7 +10,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "memory/candidates.h"
-#include "memory/shared.h"
+#include "memory/forked.h"
 #include "memory/shmem.h"
 #include "proc/pagemap.h"
 #include "protocol/bulk-memory.h"
@@ -37,7 +37,7 @@ static int select_run(struct memory_range run, struct memory_selection *selectio
     struct memory_range head = run;
     int r = 0;
 
-    if (run.length < RUN_MINIMUM)
+    if (run.length < RUN_MINIMUM && !run.set)
         return 0;
     head.length = (HUGE_PAGE - run.start % HUGE_PAGE) % HUGE_PAGE;
     if (head.length > 0 && head.length < run.length) {
@@ -115,6 +115,49 @@ static int select_shmem(const struct memory_process *processes, const struct can
     return r;
 }
 
+static int select_page_set(const struct memory_process *process, uint32_t number,
+                           const struct page_runs *pages, struct memory_selection *selection,
+                           struct error *error)
+{
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < pages->count; i++) {
+        const struct memory_range run = {.pid = process->pid,
+                                         .inner = process->inner,
+                                         .start = pages->runs[i].start,
+                                         .length = pages->runs[i].end - pages->runs[i].start,
+                                         .set = number};
+
+        r = select_run(run, selection, error);
+    }
+    return r;
+}
+
+static int select_forked(const struct memory_process *processes,
+                         const struct candidates *candidates, struct memory_selection *selection,
+                         struct error *error)
+{
+    CLEANUP(forked_pages_done) struct forked_pages forked = {0};
+    uint64_t before = selection->bytes, bytes = 0;
+    int r = forked_pages_find(processes, candidates, &forked, error);
+
+    for (size_t i = 0; r == 0 && i < forked.set_count; i++) {
+        const struct page_set *set = &forked.sets[i];
+
+        if (set->users > 0)
+            r = select_page_set(&processes[set->source->process], (uint32_t)i + 1, &set->pages,
+                                selection, error);
+    }
+    if (r < 0)
+        return r;
+    for (size_t i = 0; i < forked.run_count; i++)
+        bytes += forked.runs[i].end - forked.runs[i].start;
+    selection->repeated_bytes = bytes - (selection->bytes - before);
+    selection->forked = STEAL_PTR(forked.runs);
+    selection->forked_count = forked.run_count;
+    return 0;
+}
+
 int memory_select(const struct memory_process *processes, size_t count,
                   struct memory_selection *ret_selection, struct error *error)
 {
@@ -130,10 +173,10 @@ int memory_select(const struct memory_process *processes, size_t count,
     r = select_shmem(processes, &candidates, &selection, error);
     if (r < 0)
         return r;
-    r = select_shared(processes, count, &candidates, &selection, error);
+    r = select_forked(processes, &candidates, &selection, error);
     if (r < 0)
         return r;
-    if (selection.bytes + selection.shared_bytes < MEMORY_SELECTION_MINIMUM)
+    if (selection.bytes + selection.repeated_bytes < MEMORY_SELECTION_MINIMUM)
         memory_selection_done(&selection);
     *ret_selection = selection;
     selection = MEMORY_SELECTION_INIT;
@@ -149,43 +192,71 @@ static int compare_records(const void *a, const void *b)
     return x->start == y->start ? 0 : x->start < y->start ? -1 : 1;
 }
 
-int memory_selection_announce(const struct memory_selection *selection, int images,
-                              struct error *error)
+/* Lists the memory that CRIU leaves out. Returns the number of records. */
+static size_t list_hidden_memory(const struct memory_selection *selection,
+                                 struct bulk_memory_record *records)
 {
-    CLEANUP(free_ptr)
-    struct bulk_memory_record *records =
-        calloc(selection->count + selection->shared_count + 1, sizeof *records);
-    CLEANUP(close_fd)
-    int fd = openat(images, BULK_MEMORY_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    size_t count = 0;
-    int r = fd < 0 ? -errno : records ? 0 : -ENOMEM;
+    size_t count = 0, merged = 0;
 
-    for (size_t i = 0; r == 0 && i < selection->count; i++) {
+    for (size_t i = 0; i < selection->count; i++) {
         const struct memory_range *range = &selection->ranges[i];
         uint64_t owner = range->inode ? BULK_MEMORY_SHMEM | range->inode : (uint64_t)range->inner;
         uint64_t start = range->inode ? range->offset : range->start;
 
-        records[count++] = (struct bulk_memory_record){
-            .owner = owner, .start = start, .end = start + range->length};
+        if (!range->set)
+            records[count++] = (struct bulk_memory_record){owner, start, start + range->length};
     }
-    for (size_t i = 0; r == 0 && i < selection->shared_count; i++) {
-        const struct criu_shared_memory *shared = &selection->shared[i];
+    for (size_t i = 0; i < selection->forked_count; i++) {
+        const struct forked_run *run = &selection->forked[i];
 
-        records[count++] = (struct bulk_memory_record){
-            .owner = (uint64_t)shared->process, .start = shared->start, .end = shared->end};
+        records[count++] = (struct bulk_memory_record){run->process, run->start, run->end};
     }
-    if (r == 0) {
-        qsort(records, count, sizeof *records, compare_records);
-        r = file_write_all(fd, records, count * sizeof *records);
+    qsort(records, count, sizeof *records, compare_records);
+    /* A shared page may seem to belong to one process alone while the kernel migrates it. Then it
+     * is selected twice, with the same contents. */
+    for (size_t i = 0; i < count; i++) {
+        struct bulk_memory_record *last = merged > 0 ? &records[merged - 1] : NULL;
+
+        if (!last || last->owner != records[i].owner || last->end < records[i].start)
+            records[merged++] = records[i];
+        else if (last->end < records[i].end)
+            last->end = records[i].end;
     }
+    return merged;
+}
+
+static int write_memory_list(int images, const char *name, const void *data, size_t size,
+                             struct error *error)
+{
+    CLEANUP(close_fd) int fd = openat(images, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int r = fd < 0 ? -errno : file_write_all(fd, data, size);
+
     return r < 0 ? error_set(error, "snapshot-write", r,
                              "Can't write the list of memory that CRIU leaves out")
                  : 0;
 }
 
+int memory_selection_announce(const struct memory_selection *selection, int images,
+                              struct error *error)
+{
+    CLEANUP(free_ptr)
+    struct bulk_memory_record *records =
+        calloc(selection->count + selection->forked_count + 1, sizeof *records);
+    int r;
+
+    if (!records)
+        return error_set(error, "out-of-memory", ENOMEM, "Too many pieces of memory");
+    r = write_memory_list(images, BULK_MEMORY_FILE, records,
+                          list_hidden_memory(selection, records) * sizeof *records, error);
+    if (r < 0 || selection->forked_count == 0)
+        return r;
+    return write_memory_list(images, FORKED_PAGES_FILE, selection->forked,
+                             selection->forked_count * sizeof *selection->forked, error);
+}
+
 void memory_selection_done(struct memory_selection *selection)
 {
     free(selection->ranges);
-    free(selection->shared);
+    free(selection->forked);
     *selection = MEMORY_SELECTION_INIT;
 }

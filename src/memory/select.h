@@ -4,10 +4,8 @@
  * one thread, a page at a time. Several threads copy what is selected here, straight from the
  * processes, which keep their pages (memory/save.h).
  *
- * Selected are long runs of pages in writable private memory that belong to a single process. CRIU
- * saves the pages that processes still share since a fork(2), because it restores them as shared
- * ones. It saves them for one process only; the images of the others refer to it
- * (criu/images/shared-pages.h).
+ * Selected are long runs of pages in writable private memory that belong to a single process. Pages
+ * that processes still share since a fork(2) are selected once (protocol/forked-pages.h).
  *
  * Long runs of shared anonymous memory and of memfds are selected too, for one of their processes.
  */
@@ -18,15 +16,14 @@
 #include <sys/types.h>
 
 #include "basic/error.h"
-#include "criu/images/shared-pages.h"
+#include "protocol/forked-pages.h"
 
 /* Less memory than this is left to CRIU, which saves it just as fast. */
 enum { MEMORY_SELECTION_MINIMUM = 8 << 20 };
 
 struct memory_process {
-    pid_t pid;    /* pid in the namespace of the caller */
-    pid_t inner;  /* pid in the namespace that CRIU works in, as in its images */
-    pid_t parent; /* pid of the parent in the namespace of the caller; only for memory_select() */
+    pid_t pid;           /* pid in the namespace of the caller */
+    pid_t inner;         /* pid in the namespace that CRIU works in, as in its images */
     uint64_t start_time; /* in clock ticks since boot; only for memory_load() */
 };
 
@@ -34,6 +31,7 @@ struct memory_range {
     pid_t pid, inner;
     uint64_t start, length;
     uint64_t inode, offset; /* of shared memory: its object, and where `start` is in it; else 0 */
+    uint32_t set;           /* of pages that are shared since a fork; else 0 */
 };
 
 struct memory_selection {
@@ -42,9 +40,9 @@ struct memory_selection {
     struct memory_range *ranges;
     size_t count;
     uint64_t bytes;
-    struct criu_shared_memory *shared; /* ordered by process, then by start */
-    size_t shared_count;
-    uint64_t shared_bytes;
+    struct forked_run *forked; /* ordered by process, then by start */
+    size_t forked_count;
+    uint64_t repeated_bytes; /* of pages that further processes have, and that are stored once */
 };
 
 #define MEMORY_SELECTION_INIT ((struct memory_selection){0})
@@ -57,8 +55,8 @@ int memory_select(const struct memory_process *processes, size_t count,
                   struct memory_selection *ret_selection, struct error *error);
 
 /* Writes the selection into `images`, the directory of CRIU's images, where the code that is
- * preloaded into CRIU reads it (protocol/bulk-memory.h). Must come before CRIU looks at the memory.
- * Error: "snapshot-write". */
+ * preloaded into CRIU reads it (protocol/bulk-memory.h), and the runs of forked pages for a
+ * restore. Must come before CRIU looks at the memory. Error: "snapshot-write". */
 int memory_selection_announce(const struct memory_selection *selection, int images,
                               struct error *error);
 

@@ -186,21 +186,22 @@ static int add_common_pages(const int pagemaps[2], const struct page_run *run, u
 {
     enum { ENTRIES_AT_ONCE = 4096 };
     uint64_t entries[2][ENTRIES_AT_ONCE];
+    const uint64_t *own = entries[0], *other = entries[pagemaps[1] != pagemaps[0]];
 
     for (uint64_t at = run->start; at < run->end;) {
         uint64_t pages = (run->end - at) / PAGE;
         size_t count = pages < ENTRIES_AT_ONCE ? pages : ENTRIES_AT_ONCE;
         int r = read_page_entries(pagemaps[0], at, entries[0], count);
 
-        if (r == 0)
+        if (r == 0 && other != own)
             r = read_page_entries(pagemaps[1], at, entries[1], count);
         if (r == 0)
             r = check_pagemap_interrupt();
         for (size_t i = 0; r == 0 && i < count; i++, at += PAGE) {
-            uint64_t frame = entries[0][i] & PAGEMAP_ENTRY_FRAME;
+            uint64_t frame = own[i] & PAGEMAP_ENTRY_FRAME;
 
-            if (entries[0][i] & entries[1][i] & PAGEMAP_ENTRY_PRESENT && frame && frame != zero &&
-                frame == (entries[1][i] & PAGEMAP_ENTRY_FRAME))
+            if (own[i] & other[i] & PAGEMAP_ENTRY_PRESENT && !(own[i] & PAGEMAP_ENTRY_EXCLUSIVE) &&
+                frame && frame != zero && frame == (other[i] & PAGEMAP_ENTRY_FRAME))
                 r = runs_add(runs, at, at + PAGE);
         }
         if (r < 0)
@@ -252,6 +253,33 @@ int pagemap_open(pid_t pid, int *ret_pagemap, struct error *error)
         return process_error(error, errno, pid, "the page map");
     *ret_pagemap = pagemap;
     return 0;
+}
+
+int page_runs_intersect(const struct page_runs *a, const struct page_runs *b,
+                        struct page_runs *runs)
+{
+    int r = 0;
+
+    for (size_t i = 0, j = 0; r == 0 && i < a->count && j < b->count;) {
+        const struct page_run *x = &a->runs[i], *y = &b->runs[j];
+        uint64_t start = x->start > y->start ? x->start : y->start;
+        uint64_t end = x->end < y->end ? x->end : y->end;
+
+        if (start < end)
+            r = runs_add(runs, start, end);
+        i += x->end == end;
+        j += y->end == end;
+    }
+    return r;
+}
+
+uint64_t page_runs_bytes(const struct page_runs *runs)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < runs->count; i++)
+        bytes += runs->runs[i].end - runs->runs[i].start;
+    return bytes;
 }
 
 void page_runs_done(struct page_runs *runs)

@@ -32,7 +32,8 @@ int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, bool exclusive,
 /*
  * Appends the runs of pages between `start` and `end` that two processes still share since a
  * fork(2): the same physical memory at the same address. Both processes must be stopped. Without
- * CAP_SYS_ADMIN the kernel hides the page frames, and no pages are found. The errors are as above.
+ * CAP_SYS_ADMIN the kernel hides the page frames, and no pages are found. If `other` is `pagemap`,
+ * these are the pages that the process shares with any other. The errors are as above.
  */
 int pagemap_read_common(int pagemap, int other, uint64_t start, uint64_t end,
                         struct page_runs *runs, struct error *error);
@@ -42,5 +43,11 @@ bool pagemap_has_guards(pid_t pid, uint64_t start, uint64_t end);
 
 /* Opens /proc/PID/pagemap. The caller closes it. "process-gone", "process-unreadable". */
 int pagemap_open(pid_t pid, int *ret_pagemap, struct error *error);
+
+/* Appends the pages that both `a` and `b` have. Returns 0 or -ENOMEM. */
+int page_runs_intersect(const struct page_runs *a, const struct page_runs *b,
+                        struct page_runs *runs);
+
+uint64_t page_runs_bytes(const struct page_runs *runs);
 
 void page_runs_done(struct page_runs *runs);

@@ -2,6 +2,7 @@
 /* Restores memory that was saved beside CRIU's images. */
 #include "memory/load.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
@@ -24,7 +25,7 @@ static int mark_bulk_memory(const struct restore *restore, struct memory_blocks 
         return r;
     extent_cursor_slice(bulk_index(bulk), 0, UINT64_MAX, &cursor);
     while ((more = extent_cursor_next(&cursor, &extent, error)) > 0) {
-        if (extent.kind == EXTENT_PROCESS)
+        if (extent.kind == EXTENT_PROCESS || extent.kind == EXTENT_FORKED)
             memory_blocks_mark(blocks, extent.start, extent.start + extent.length);
     }
     return more;
@@ -42,6 +43,39 @@ int restore_reserve_memory(struct restore *restore, struct error *error)
     return r < 0 ? r : criu_images_reserve(restore->images, &blocks, error);
 }
 
+int restore_load_forked_pages(const struct restore *restore, struct criu_session *session,
+                              struct error *error)
+{
+    CLEANUP(process_done) struct process criu = PROCESS_INIT;
+    CLEANUP(free_bulk) struct bulk *bulk = NULL;
+    struct memory_load load = {.pool = &restore->fork_pool,
+                               .count = 1,
+                               .may_enable_huge_pages = restore->gpus.group.count > 0};
+    const struct progress progress = phases_progress(restore->options->reporter);
+    struct memory_process process;
+    int r;
+
+    if (restore->fork_pool.slot_count == 0)
+        return 0;
+    r = criu_session_reach(session, CRIU_STOP_PREPARED, NULL, error);
+    if (r == 0)
+        r = fork_pool_find(restore->images, &load.pool_address, error);
+    if (r == 0)
+        r = process_read(criu_session_pid(session), &criu, error);
+    /* If CRIU still runs, no other process has had its id. */
+    if (r == 0 && criu_session_pid(session) != criu.pid)
+        r = error_set(error, "criu-died", ECHILD, "CRIU ended before it created the processes");
+    if (r == 0)
+        r = snapshot_open_bulk(restore->snapshot, &bulk, error);
+    if (r < 0)
+        return r;
+    bulk_map_shards(bulk);
+    process = (struct memory_process){.pid = criu.pid, .start_time = criu.start_time};
+    load.bulk = bulk;
+    load.processes = &process;
+    return memory_load(&load, &progress, error);
+}
+
 int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
@@ -52,8 +86,9 @@ int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct err
     const struct progress progress = phases_progress(restore->options->reporter);
     int r;
 
-    if (!snapshot_contents(restore->snapshot)->bulk_index)
-        return 0;
+    r = fork_pool_check(&restore->fork_pool, restore->images, error);
+    if (r < 0 || !snapshot_contents(restore->snapshot)->bulk_index)
+        return r;
     phases_next(&restore->phases, "memory");
     /* Reading ahead has used the time that CRIU took. Now it would only compete for the disk. */
     helper_free(STEAL_PTR(restore->read_ahead));

@@ -98,7 +98,7 @@ static int fix_timers(const struct restore *restore, struct error *error)
 }
 
 /* Adapts the copy of CRIU's images before CRIU reads it: state that threads get at the end,
- * reserved address space, files that several processes share, and sessions of daemons
+ * reserved address space, forked pages, files that several processes share, and sessions of daemons
  * (criu/images/). */
 int restore_prepare_images(struct restore *restore, int user_namespace, struct error *error)
 {
@@ -116,6 +116,8 @@ int restore_prepare_images(struct restore *restore, int user_namespace, struct e
     r = criu_images_defer_state(restore->images, restore->plan.container != NULL, &reserves, error);
     if (r == 0 && reserves)
         r = restore_reserve_memory(restore, error);
+    if (r == 0)
+        r = criu_images_plan_fork_pool(restore->images, &restore->fork_pool, error);
     if (r == 0)
         r = criu_images_fix_shared_files(restore->images, error);
     if (r == 0)
@@ -202,10 +204,14 @@ int restore_request_processes(const struct restore *restore, struct criu_session
         .inherited_count = count,
         .log_level = restore->options->log_level,
     };
+    int r;
 
     for (size_t i = 0; i < count; i++)
         keys[i] = restore->plan.replacements[i].key;
-    return criu_session_restore(session, &request, error);
+    r = criu_session_restore(session, &request, error);
+    if (r == 0)
+        r = restore_load_forked_pages(restore, session, error);
+    return r < 0 ? r : fault_point("restore-requested", error);
 }
 
 /* Waits for the verification of the bulk files, which were read while CRIU worked. No process may
@@ -296,6 +302,7 @@ void restore_done(struct restore *restore)
     snapshot_verify_free(restore->verification);
     helper_free(restore->read_ahead);
     restore_device_memory_done(&restore->device_memory);
+    fork_pool_done(&restore->fork_pool);
     cuda_group_done(&restore->gpus.group);
     close_fd(&restore->gpus.plugin);
     free(restore->gpus.plugins);

@@ -4,6 +4,7 @@
 
 #include "basic/leaf.h"
 #include "criu/find.h"
+#include "criu/images/forked-pages.h"
 #include "criu/session.h"
 #include "cuda/worker/group.h"
 #include "extra/kept-files.h"
@@ -68,6 +69,7 @@ struct restore {
     struct criu_installation criu;
     struct restore_gpus gpus;
     struct restore_device_memory device_memory;
+    struct fork_pool fork_pool;
     /* open directory with a copy of CRIU's images in memory: CRIU reads what was checked here, even
      * if the store changes */
     int images;
@@ -158,7 +160,7 @@ int restore_open_gpus(struct restore *restore, struct error *error);
  * killed. Error: "interrupted". */
 int restore_lock_images(struct restore *restore, struct error *error);
 
-/* Sends the request for the restore to CRIU. */
+/* Sends the request for the restore to CRIU, and calls restore_load_forked_pages(). */
 int restore_request_processes(const struct restore *restore, struct criu_session *session,
                               struct error *error);
 
@@ -166,8 +168,13 @@ int restore_request_processes(const struct restore *restore, struct criu_session
  * "tcp-not-saved". */
 int restore_choose_tcp(struct restore *restore, struct error *error);
 
-/* Copies the memory that was saved beside CRIU's images into the processes, which all exist and are
- * stopped (memory.c). `namespace_pid` is as below. Errors: those of memory_load(). */
+/* Copies the pages that processes share since a fork into CRIU, before it creates the processes
+ * (memory.c). Errors: those of memory_load() and of criu_session_reach(). */
+int restore_load_forked_pages(const struct restore *restore, struct criu_session *session,
+                              struct error *error);
+
+/* Copies the other memory that was saved beside CRIU's images into the processes, which all exist
+ * and are stopped (memory.c). `namespace_pid` is as below. Errors: those of memory_load(). */
 int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct error *error);
 
 /* Removes unused address space from the images before CRIU starts; it is reserved later

@@ -12,6 +12,7 @@
 #include "criu/images/check-namespaces.h"
 #include "criu/images/credentials.h"
 #include "criu/images/deferred-state.h"
+#include "criu/images/forked-pages.h"
 #include "criu/images/images.h"
 #include "criu/images/memory.h"
 #include "criu/images/message.h"
@@ -21,6 +22,7 @@
 #include "criu/images/shared-files.h"
 #include "criu/images/volumes.h"
 #include "fuzz.h"
+#include "protocol/forked-pages.h"
 
 static const struct known_image {
     const char *name;
@@ -53,7 +55,7 @@ static const struct known_image {
     {"inventory.img", MAGIC_INVENTORY},
 };
 
-enum { IMAGES = sizeof known_images / sizeof known_images[0] };
+enum { IMAGES = sizeof known_images / sizeof known_images[0], FORKED_PAGES = 255 /* as a name */ };
 
 static int directory = -1;
 
@@ -70,11 +72,13 @@ static void write_images(const uint8_t *data, size_t size)
             (void)unlinkat(directory, known_images[i].name, 0);
         written[i] = false;
     }
+    (void)unlinkat(directory, FORKED_PAGES_FILE, 0);
     while (size >= 3) {
         size_t choice = data[0] % IMAGES, length = (size_t)data[1] | (size_t)data[2] << 8;
         const struct known_image *image = &known_images[choice];
         size_t before = image->magic == MAGIC_INVENTORY ? 0 : sizeof common;
         uint32_t magic = (uint32_t)image->magic;
+        bool plain = data[0] == FORKED_PAGES; /* records without magic numbers */
         char *content;
 
         data += 3;
@@ -85,8 +89,11 @@ static void write_images(const uint8_t *data, size_t size)
         memcpy(content, &common, before);
         memcpy(content + before, &magic, sizeof magic);
         memcpy(content + before + sizeof magic, data, length);
-        fuzz_put(directory, image->name, content, before + sizeof magic + length);
-        written[choice] = true;
+        if (plain)
+            fuzz_put(directory, FORKED_PAGES_FILE, data, length);
+        else
+            fuzz_put(directory, image->name, content, before + sizeof magic + length);
+        written[choice] |= !plain;
         free(content);
         data += length;
         size -= length;
@@ -176,6 +183,7 @@ static void change_images(void)
 {
     struct memory_blocks *blocks = calloc(1, sizeof *blocks);
     struct error error = ERROR_INIT;
+    struct fork_pool pool = {0};
     bool reserves = false;
     char *lost = NULL;
 
@@ -183,6 +191,8 @@ static void change_images(void)
     check_result(criu_images_fix_timers(directory, 1, &error), &error);
     check_result(criu_images_defer_state(directory, false, &reserves, &error), &error);
     check_result(criu_images_reserve(directory, blocks, &error), &error);
+    check_result(criu_images_plan_fork_pool(directory, &pool, &error), &error);
+    fork_pool_done(&pool);
     check_result(criu_images_fix_shared_files(directory, &error), &error);
     check_result(criu_images_fix_sessions(directory, true, &error), &error);
     check_result(criu_images_follow_volumes(directory, directory, &lost, &error), &error);

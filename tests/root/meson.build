@@ -78,6 +78,16 @@ test(
 )
 
 test(
+  'forks',
+  python,
+  args: [harness, files('forks.py')],
+  depends: snapshotctl,
+  suite: 'root',
+  protocol: 'tap',
+  timeout: 600,
+)
+
+test(
   'space',
   python,
   args: [harness, files('space.py')],

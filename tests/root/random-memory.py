@@ -20,7 +20,8 @@ FAULTS = {"checkpoint": ["capture-check", "capture-stage", "image-begin", "captu
                          "capture-memory", "capture-memory-saved", "capture-frozen", "capture-extra-state",
                          "capture-seal", "image-seal", "capture-publish", "image-manifest", "image-sum",
                          "image-sync", "image-rename", "image-published"],
-          "restore": ["restore-verify", "restore-check", "restore-supervisor", "restore-restored"]}
+          "restore": ["restore-verify", "restore-check", "restore-supervisor", "restore-requested",
+                      "restore-restored"]}
 
 
 def fail_first_attempts(monkeypatch, seed):

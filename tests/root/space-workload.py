@@ -53,7 +53,7 @@ def forked():
 
 
 def forked_and_freed():
-    """Only the children still have the pages, so no common owner is saved."""
+    """Only the children still have the pages."""
     memory = private()
     fork()
     memory.close()

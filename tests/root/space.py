@@ -58,18 +58,6 @@ def test_space(kind):
 
 
 @needs_root
-def test_pages_shared_since_a_fork_are_stored_once():
-    sizes = {}
-    for kind in ("forked", "forked_read_only", "forked_and_split"):
-        with Case(WORKLOAD, kind) as case:
-            case.start()
-            snapshot = case.product.checkpoint("w")
-            case.product.restore(snapshot["id"])
-            sizes[kind] = snapshot["bytes"]
-    equal(max(sizes.values()) < min(sizes.values()) * 5 // 4, True, str(sizes))
-
-
-@needs_root
 def test_compressed_snapshot_may_fit():
     with Case(WORKLOAD.with_name("bulk-workload.py"), "private") as case, \
             Disk(case.directory + "/store") as disk:

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "basic/array.h"
@@ -20,7 +19,7 @@
 #include "copy/engine.h"
 #include "copy/helper.h"
 #include "copy/zeros.h"
-#include "memory/select.h"
+#include "memory/save.h"
 
 enum { SAMPLES = 1024, SEGMENTS_MAXIMUM = 16 << 20 };
 
@@ -222,13 +221,11 @@ static uint64_t estimate_zeros(const struct memory_selection *selection)
         for (; next < before + range->length; next += step) {
             uint64_t offset = (next - before) / COPY_ZERO_GRAIN * COPY_ZERO_GRAIN;
             uint64_t left = range->length - offset;
-            struct iovec to = {data, left < COPY_ZERO_GRAIN ? left : COPY_ZERO_GRAIN};
-            struct iovec from = {(void *)(uintptr_t)(range->start + offset),
-                                 to.iov_len}; /* NOLINT */
-            ssize_t n = process_vm_readv(range->pid, &to, 1, &from, 1, 0);
+            size_t size = left < COPY_ZERO_GRAIN ? left : COPY_ZERO_GRAIN;
 
             samples++;
-            zeros += n > 0 && copy_is_zero(data, (size_t)n);
+            zeros +=
+                memory_range_read(range, offset, data, size, NULL) == 0 && copy_is_zero(data, size);
         }
         before += range->length;
     }
@@ -245,12 +242,11 @@ bool snapshot_size_refine(const struct inspection *inspection, struct snapshot_s
     for (size_t i = 0; i < inspection->count; i++) {
         const struct process *process = inspection->processes[i].process;
 
-        processes[i] = (struct memory_process){
-            .pid = process->pid, .inner = process->pid, .parent = process->ppid};
+        processes[i] = (struct memory_process){.pid = process->pid, .inner = process->pid};
     }
     if (memory_select(processes, inspection->count, &selection, NULL) < 0)
         return false;
-    left_out = add_bytes(selection.shared_bytes, estimate_zeros(&selection));
+    left_out = add_bytes(selection.repeated_bytes, estimate_zeros(&selection));
     size->memory -= left_out < size->memory ? left_out : size->memory;
     return true;
 }

@@ -35,7 +35,8 @@ int criu_images_writable_memory(int directory, pid_t process, struct criu_memory
 
         if ((shared || image_mapping_is_plain(mapping)) &&
             (mapping->protection & (PROT_WRITE | PROT_EXEC)) == PROT_WRITE)
-            areas[count++] = (struct criu_memory_area){mapping->start, mapping->end, shared};
+            areas[count++] =
+                (struct criu_memory_area){mapping->start, mapping->end, mapping->start, shared};
     }
     criu__memory__free_unpacked(memory, NULL);
     if (!areas)

@@ -11,7 +11,8 @@
 
 struct criu_memory_area {
     uint64_t start, end;
-    bool shared; /* shared anonymous memory or a memfd, which CRIU creates for the restore */
+    uint64_t address; /* where `start` is while the area is filled */
+    bool shared;      /* shared anonymous memory or a memfd, which CRIU creates for the restore */
 };
 
 /*

@@ -17,9 +17,9 @@ bool bulk_has(const char *path, int flags);
 int bulk_make(const char *path, int flags);
 
 /*
- * Pages that several processes share are among the images of one of them. For the other processes
- * CRIU looks for the pages in the directory `parent` (criu/images/shared-pages.h), where they are
- * not. These functions open them where they are.
+ * For processes that share pages, CRIU also opens files with pages in the directory `parent`
+ * (criu/images/forked-pages.c, and older snapshots). These functions open them where they are: in
+ * the directory of the images.
  *
  * Call bulk_begin() before CRIU works. `images`: the directory of the images.
  */

@@ -36,6 +36,7 @@
 #include "criu/inside/deferred-state.h"
 #include "criu/inside/descriptors.h"
 #include "criu/inside/fifos.h"
+#include "criu/inside/fork-pool.h"
 #include "criu/inside/forked-devices.h"
 #include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
@@ -154,6 +155,7 @@ static void go_inside(void)
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);
     bulk_begin(CRIU_IMAGES_FD);
+    fork_pool_begin(CRIU_IMAGES_FD);
     if (getenv(INSIDE_SAVES_VARIABLE)) {
         pagemap_begin(CRIU_IMAGES_FD);
         losses_begin(CRIU_IMAGES_FD);

@@ -1,5 +1,5 @@
 foreach name, more : {'network': 'socket-images.c', 'image-signals': [], 'image-credentials': [],
-                      'image-deleted': [], 'image-shared': [], 'image-ids': [], 'image-locks': [],
+                      'image-deleted': [], 'image-forked': [], 'image-ids': [], 'image-locks': [],
                       'image-sizes': [], 'image-terminals': [], 'image-timers': [],
                       'image-memory': []}
   test(name,

@@ -17,9 +17,10 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
+#include "basic/file.h"
 #include "memory/select.h"
-#include "memory/shared.h"
 #include "proc/pagemap.h"
+#include "protocol/bulk-memory.h"
 
 #define PAGE ((size_t)4096)
 #define MIB ((size_t)1 << 20)
@@ -239,31 +240,36 @@ static void other_memory_is_not_selected(void **state)
     expect_selection(fill_code, 0);
 }
 
-static uint64_t count_shared(const struct memory_process *processes, uint64_t start)
+/* UINT64_MAX: the two processes don't have exactly the pages that are stored. */
+static uint64_t count_forked(const struct memory_process *processes, uint64_t start)
 {
     CLEANUP(memory_selection_done) struct memory_selection selection = MEMORY_SELECTION_INIT;
-    uint64_t seen = 0;
+    uint64_t stored = 0, used[3] = {0};
 
     assert_int_equal(memory_select(processes, 2, &selection, NULL), 0);
-    for (size_t i = 0; i < selection.shared_count; i++) {
-        const struct criu_shared_memory *shared = &selection.shared[i];
+    for (size_t i = 0; i < selection.count; i++) {
+        const struct memory_range *range = &selection.ranges[i];
 
-        assert_int_equal(shared->process, 2);
-        assert_int_equal(shared->owner, 1);
-        if (shared->start < start || shared->start >= start + 40 * MIB)
-            continue;
-        assert_true(shared->end <= start + 1000 * PAGE || shared->start >= start + 1100 * PAGE);
-        seen += shared->end - shared->start;
+        if (range->set && range->start >= start && range->start < start + 40 * MIB)
+            stored += range->length;
     }
-    return seen;
+    for (size_t i = 0; i < selection.forked_count; i++) {
+        const struct forked_run *run = &selection.forked[i];
+
+        if (run->start < start || run->start >= start + 40 * MIB)
+            continue;
+        assert_in_range(run->process, 1, 2);
+        assert_true(run->end <= start + 1000 * PAGE || run->start >= start + 1100 * PAGE);
+        used[run->process] += run->end - run->start;
+    }
+    return used[1] == stored && used[2] == stored ? stored : UINT64_MAX;
 }
 
 /* Everything is shared, except for pages that one of the two has written since. */
-static void shared_pages_refer_to_the_parent(void **state)
+static void shared_pages_are_selected_once(void **state)
 {
     char *memory = map_memory(40 * MIB);
-    struct memory_process processes[] = {{.pid = getpid(), .inner = 1},
-                                         {.inner = 2, .parent = getpid()}};
+    struct memory_process processes[] = {{.pid = getpid(), .inner = 1}, {.inner = 2}};
 
     (void)state;
     if (geteuid() != 0)
@@ -271,50 +277,46 @@ static void shared_pages_refer_to_the_parent(void **state)
     fill(memory);
     processes[1].pid = start_child(NULL, NULL);
     write_pages(memory, 1000, 1100);
-    expect_bytes(count_shared, processes, (uintptr_t)memory, 40 * MIB - 100 * PAGE);
+    expect_bytes(count_forked, processes, (uintptr_t)memory, 40 * MIB - 100 * PAGE);
     end_child(processes[1].pid);
 }
 
-/* Some pages of both processes are already selected. */
-static uint64_t count_shared_others(const struct memory_process *processes, uint64_t start)
+/* Pages that the kernel moves during the selection may be in it twice. */
+static void hidden_memory_does_not_overlap(void **state)
 {
-    CLEANUP(memory_selection_done) struct memory_selection selection = MEMORY_SELECTION_INIT;
-    CLEANUP(candidates_done) struct candidates candidates = {0};
-    uint64_t seen = 0;
-
-    selection.ranges = calloc(2, sizeof *selection.ranges);
-    assert_non_null(selection.ranges);
-    selection.count = 2;
-    selection.ranges[0] = (struct memory_range){getpid(), 1, start + 10 * PAGE, 90 * PAGE};
-    selection.ranges[1] = (struct memory_range){processes[1].pid, 2, start + 95 * PAGE, 105 * PAGE};
-    assert_int_equal(candidates_find(processes, 2, &candidates, NULL), 0);
-    assert_int_equal(select_shared(processes, 2, &candidates, &selection, NULL), 0);
-    for (size_t i = 0; i < selection.shared_count; i++) {
-        const struct criu_shared_memory *shared = &selection.shared[i];
-
-        if (shared->start < start || shared->start >= start + 40 * MIB)
-            continue;
-        assert_true(shared->end <= start + 10 * PAGE || shared->start >= start + 200 * PAGE);
-        seen += shared->end - shared->start;
-    }
-    return seen;
-}
-
-/* Pages that were already selected from the owner, because the kernel moved them, are in no CRIU
- * image. */
-static void selected_pages_are_not_shared(void **state)
-{
-    char *memory = map_memory(40 * MIB);
-    struct memory_process processes[] = {{.pid = getpid(), .inner = 1},
-                                         {.inner = 2, .parent = getpid()}};
+    struct memory_range ranges[] = {{.inner = 1, .start = 2 * PAGE, .length = 2 * PAGE},
+                                    {.inner = 1, .start = PAGE, .length = 30 * PAGE, .set = 1},
+                                    {.inner = 2, .start = 8 * PAGE, .length = 2 * PAGE}};
+    struct forked_run runs[] = {{1, 1, PAGE, 9 * PAGE}, {2, 1, PAGE, 9 * PAGE}};
+    const struct memory_selection selection = {ranges, 3, 0, runs, 2, 0};
+    const struct bulk_memory_record expected[] = {{1, PAGE, 9 * PAGE}, {2, PAGE, 10 * PAGE}};
+    char path[] = "/tmp/select-XXXXXX";
+    CLEANUP(close_fd) int images = open(mkdtemp(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(free_ptr) char *data = NULL;
+    size_t length;
 
     (void)state;
-    if (geteuid() != 0)
-        skip();
-    fill(memory);
-    processes[1].pid = start_child(NULL, NULL);
-    expect_bytes(count_shared_others, processes, (uintptr_t)memory, 40 * MIB - 190 * PAGE);
-    end_child(processes[1].pid);
+    assert_int_equal(memory_selection_announce(&selection, images, NULL), 0);
+    assert_int_equal(file_read(images, BULK_MEMORY_FILE, PAGE, &data, &length), 0);
+    assert_int_equal(length, sizeof expected);
+    assert_memory_equal(data, expected, sizeof expected);
+    assert_int_equal(unlinkat(images, BULK_MEMORY_FILE, 0), 0);
+    assert_int_equal(unlinkat(images, FORKED_PAGES_FILE, 0), 0);
+    assert_int_equal(rmdir(path), 0);
+}
+
+static void runs_intersect(void **state)
+{
+    struct page_run a[] = {{1, 5}, {7, 9}, {20, 30}}, b[] = {{0, 2}, {3, 8}, {9, 20}, {22, 30}};
+    const struct page_run expected[] = {{1, 2}, {3, 5}, {7, 8}, {22, 30}};
+    CLEANUP(page_runs_done) struct page_runs both = PAGE_RUNS_INIT;
+
+    (void)state;
+    assert_int_equal(
+        page_runs_intersect(&(struct page_runs){a, 3}, &(struct page_runs){b, 4}, &both), 0);
+    assert_int_equal(both.count, 4);
+    assert_memory_equal(both.runs, expected, sizeof expected);
+    assert_int_equal(page_runs_bytes(&both), 12);
 }
 
 int main(void)
@@ -325,8 +327,9 @@ int main(void)
         cmocka_unit_test(large_memory_is_selected),
         cmocka_unit_test(small_memory_is_not_selected),
         cmocka_unit_test(other_memory_is_not_selected),
-        cmocka_unit_test(shared_pages_refer_to_the_parent),
-        cmocka_unit_test(selected_pages_are_not_shared),
+        cmocka_unit_test(shared_pages_are_selected_once),
+        cmocka_unit_test(hidden_memory_does_not_overlap),
+        cmocka_unit_test(runs_intersect),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
