@@ -43,7 +43,8 @@ def observe():
                 start, end = (int(word, 16) - ADDRESS for word in words[0].split("-"))
             elif words[0] == "VmFlags:" and 0 <= start < SIZE:
                 flags = sorted({"rd", "wr", "ex", "nr", "lo", "dc", "nh"}.intersection(words))
-                seen.append((start, end, flags, "rd" in flags and zlib.crc32(memory[start:end])))
+                seen.append((start, min(end, SIZE), flags,
+                             "rd" in flags and zlib.crc32(memory[start:end])))
     for ask, answer in children:
         os.write(ask, b"?")
         seen.append(os.read(answer, 4096))
@@ -133,8 +134,9 @@ def sessions():
 
 
 def sparse():
-    allocate(NORESERVE, size=1 << 40)
-    fork()
+    """CRIU alone can't restore a forked mapping of this size."""
+    allocate(NORESERVE, size=8 << 40)
+    fork(lambda: fill(0, PAGE))
 
 
 def advised():

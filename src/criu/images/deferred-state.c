@@ -24,8 +24,9 @@ enum { PAGE = 4096, MODE_32_BIT = 2 };
 
 static const uint64_t memory_end = UINT64_C(1) << 47;
 
-/* CRIU can map this much again beside it, also in a process that has forked. */
-static const uint64_t private_maximum = UINT64_C(1) << 44;
+/* CRIU can map this much again beside it, also in a process that has forked. There it counts the
+ * pages of a mapping in an int, which larger ones overflow. */
+static const uint64_t private_maximum = UINT64_C(1) << 43;
 
 struct deferral {
     int directory;
