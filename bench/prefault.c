@@ -55,7 +55,8 @@ static double time_mapping(const struct leaf *process)
 
 int main(void)
 {
-    struct leaf process, pages;
+    struct huge_pages pages;
+    struct leaf process;
 
     if (leaf_start(run_measured_process, NULL, LEAF_DIES_WITH_PARENT, &process, NULL) < 0 ||
         time_mapping(&process) < 0 || ptrace(PTRACE_SEIZE, process.pid, NULL, NULL) < 0 ||

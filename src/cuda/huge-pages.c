@@ -36,23 +36,27 @@ static int change_setting(int socket, void *context)
     return 0;
 }
 
-struct leaf huge_pages_begin(const char *path)
+struct huge_pages huge_pages_begin(const char *path)
 {
     CLEANUP(free_ptr) char *setting = NULL;
-    struct leaf leaf = LEAF_INIT;
+    struct huge_pages pages = HUGE_PAGES_INIT;
     char byte;
 
     if (file_read(AT_FDCWD, path, SETTING_MAXIMUM, &setting, NULL) < 0 ||
         !strstr(setting, "[madvise]") ||
-        leaf_start(change_setting, (void *)(uintptr_t)path, LEAF_OUTLIVES_PARENT, &leaf, NULL) < 0)
-        return leaf;
+        leaf_start(change_setting, (void *)(uintptr_t)path, LEAF_OUTLIVES_PARENT, &pages.leaf,
+                   NULL) < 0)
+        return pages;
+    pages.path = path;
     /* The setting must have changed before the driver maps its memory. A failure only costs
      * time. */
-    (void)ipc_receive(leaf.socket, &byte, 1, NULL, 0, CHANGE_MSEC);
-    return leaf;
+    (void)ipc_receive(pages.leaf.socket, &byte, 1, NULL, 0, CHANGE_MSEC);
+    return pages;
 }
 
-void huge_pages_end(struct leaf *leaf)
+void huge_pages_end(struct huge_pages *pages)
 {
-    (void)leaf_finish(leaf);
+    if (pages->path && leaf_finish(&pages->leaf) != 0)
+        (void)write_setting(pages->path, "madvise");
+    pages->path = NULL;
 }

@@ -15,7 +15,15 @@
 
 #define HUGE_PAGES_SETTING "/sys/kernel/mm/transparent_hugepage/enabled"
 
+struct huge_pages {
+    struct leaf leaf;
+    const char *path; /* NULL: the setting was left alone */
+};
+
+#define HUGE_PAGES_INIT ((struct huge_pages){.leaf = LEAF_INIT})
+
 /* Changes the setting in the file `path`, if it is "madvise" and this process may change it. A
- * process of its own changes it back at huge_pages_end(), and also when the caller is killed. */
-struct leaf huge_pages_begin(const char *path);
-void huge_pages_end(struct leaf *leaf);
+ * process of its own changes it back at huge_pages_end(), and also when the caller is killed. If
+ * that process is killed instead, huge_pages_end() does. `path` is borrowed until then. */
+struct huge_pages huge_pages_begin(const char *path);
+void huge_pages_end(struct huge_pages *pages);

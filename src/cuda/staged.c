@@ -117,7 +117,7 @@ static int run_driver_calls(struct driver_calls *calls, struct error *error)
 
 static int staged_save(const struct device_group *group, int sink, struct error *error)
 {
-    CLEANUP(huge_pages_end) struct leaf pages = huge_pages_begin(HUGE_PAGES_SETTING);
+    CLEANUP(huge_pages_end) struct huge_pages pages = huge_pages_begin(HUGE_PAGES_SETTING);
     CLEANUP(free_ptr) bool *saved = allocate((group->count + 1) * sizeof *saved);
     int r;
 

@@ -424,7 +424,7 @@ int memory_load(const struct memory_load *load, const struct progress *progress,
 {
     CLEANUP(free_destinations)
     struct loading loading = {.load = load, .index = bulk_index(load->bulk)};
-    CLEANUP(huge_pages_end) struct leaf huge_pages = LEAF_INIT;
+    CLEANUP(huge_pages_end) struct huge_pages huge_pages = HUGE_PAGES_INIT;
     int r = find_extents(&loading, error);
 
     if (r < 0 || loading.total == 0)

@@ -37,7 +37,7 @@ static bool is(const char *text)
 
 static void setting_changes_for_a_while(void **state)
 {
-    struct leaf pages;
+    struct huge_pages pages;
 
     (void)state;
     set_to("always [madvise] never\n");
@@ -54,7 +54,7 @@ static void other_settings_stay(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        struct leaf pages;
+        struct huge_pages pages;
 
         set_to(others[i]);
         pages = huge_pages_begin(setting);
@@ -73,7 +73,7 @@ static void killed_caller_leaves_no_change(void **state)
     set_to("always [madvise] never\n");
     pid = fork();
     if (pid == 0) {
-        struct leaf pages = huge_pages_begin(setting);
+        struct huge_pages pages = huge_pages_begin(setting);
 
         (void)pages;
         (void)raise(is("always") ? SIGKILL : SIGTERM);
@@ -85,12 +85,25 @@ static void killed_caller_leaves_no_change(void **state)
     assert_true(is("madvise"));
 }
 
+static void killed_helper_leaves_no_change(void **state)
+{
+    struct huge_pages pages;
+
+    (void)state;
+    set_to("always [madvise] never\n");
+    pages = huge_pages_begin(setting);
+    assert_int_equal(kill(pages.leaf.pid, SIGKILL), 0);
+    huge_pages_end(&pages);
+    assert_true(is("madvise"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(setting_changes_for_a_while),
         cmocka_unit_test(other_settings_stay),
         cmocka_unit_test(killed_caller_leaves_no_change),
+        cmocka_unit_test(killed_helper_leaves_no_change),
     };
     int fd = mkstemp(setting), failed;
 
