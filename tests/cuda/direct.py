@@ -416,15 +416,44 @@ def test_handles_from_before(setup):
     saved_twice(odd(setup, "opens"))
 
 
-def test_library_that_nobody_else_sees(setup):
+@pytest.mark.parametrize("function", ["loaded_find", "loaded_find_next"])
+def test_library_that_nobody_else_sees(setup, function):
     # Python loads libraries so. They get the same functions as everybody.
     path = pathlib.Path(program("CUDA_ODD_WORKLOAD")).with_name("cuda-loaded.so")
-    find = ("import ctypes, sys; loaded = ctypes.CDLL(sys.argv[1]); loaded.loaded_find.restype = ctypes.c_void_p;"
-            "print(loaded.loaded_find(b'cuMemAlloc_v2') =="
+    find = ("import ctypes, sys; find = ctypes.CDLL(sys.argv[1])[sys.argv[2]];"
+            "find.restype = ctypes.c_void_p; print(find(b'cuMemAlloc_v2') =="
             "ctypes.cast(ctypes.CDLL('libcuda.so.1').cuMemAlloc_v2, ctypes.c_void_p).value)")
-    done = run_with(True, [sys.executable, "-c", find, path], FAKE_CUDA_CONFIG=str(setup.config),
-                    LD_LIBRARY_PATH=program("FAKE_CUDA"))
+    done = run_with(True, [sys.executable, "-c", find, path, function],
+                    FAKE_CUDA_CONFIG=str(setup.config), LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "True\n", ""), str(done))
+
+
+PLUGIN = """
+import _ctypes, ctypes, signal, sys
+cuda, getenv = ctypes.CDLL("libcuda.so.1"), ctypes.CDLL(None).getenv
+getenv.restype = ctypes.c_char_p
+context, pointer = ctypes.c_void_p(), ctypes.c_uint64()
+assert not (cuda.cuInit(0) or cuda.cuDevicePrimaryCtxRetain(ctypes.byref(context), 0) or
+            cuda.cuCtxSetCurrent(context) or cuda.cuMemAlloc_v2(ctypes.byref(pointer), 4 << 20))
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+_ctypes.dlopen(sys.argv[1], 2)  # no dlsym(3) follows
+print("ready", flush=True)
+signal.sigwait([signal.SIGUSR1])
+address = int(getenv(b"LOADED_FUNCTIONS"), 16)
+free = (ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_uint64) * 3).from_address(address)[2]
+print("ok 1" if free(pointer) == 0 else "its cuMemFree does not know the memory", flush=True)
+signal.pause()
+"""
+
+
+@pytest.mark.parametrize("by_path", [True, False])
+def test_plugin_that_is_not_looked_into(setup, by_path):
+    path = pathlib.Path(program("CUDA_ODD_WORKLOAD")).with_name("cuda-loaded.so")
+    source = Program(setup, sys.executable, "-c", PLUGIN, path if by_path else path.name, options=(
+        "--env", f"LD_LIBRARY_PATH={path.parent}:{setup.environment['LD_LIBRARY_PATH']}"))
+    if not by_path:  # then a checkpoint is the latest time
+        source.save("--leave-running")
+    source.verify()
 
 
 def test_libraries_are_loaded_while_functions_are_looked_up(setup):

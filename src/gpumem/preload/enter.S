@@ -128,6 +128,7 @@ dlsym:
     .cfi_adjust_cfa_offset 8
     subq $8, %rsp
     .cfi_adjust_cfa_offset 8
+    movq 24(%rsp), %rdx /* the return address */
     call symbols_answer
     addq $8, %rsp
     .cfi_adjust_cfa_offset -8
@@ -141,5 +142,29 @@ dlsym:
 1:  jmp *symbols_real_dlsym(%rip)
     .cfi_endproc
     .size dlsym, . - dlsym
+
+/* dlopen(3), in the same way: the C library searches the directories that its caller names. */
+    .p2align 4
+    .globl dlopen
+    .type dlopen, @function
+dlopen:
+    .cfi_startproc
+    endbr64
+    pushq %rdi
+    .cfi_adjust_cfa_offset 8
+    pushq %rsi
+    .cfi_adjust_cfa_offset 8
+    subq $8, %rsp
+    .cfi_adjust_cfa_offset 8
+    call symbols_choose_dlopen
+    addq $8, %rsp
+    .cfi_adjust_cfa_offset -8
+    popq %rsi
+    .cfi_adjust_cfa_offset -8
+    popq %rdi
+    .cfi_adjust_cfa_offset -8
+    jmp *%rax
+    .cfi_endproc
+    .size dlopen, . - dlopen
 
     .section .note.GNU-stack, "", @progbits

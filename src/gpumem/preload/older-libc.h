@@ -9,7 +9,8 @@
 #ifndef __ASSEMBLER__
 #define FIRST_VERSION(a_function) __asm__(".symver " #a_function "," #a_function "@GLIBC_2.2.5")
 
-FIRST_VERSION(dlopen);
+FIRST_VERSION(dlclose);
+FIRST_VERSION(dlerror);
 FIRST_VERSION(dlvsym);
 FIRST_VERSION(pthread_attr_setstacksize);
 FIRST_VERSION(pthread_create);
@@ -18,6 +19,7 @@ FIRST_VERSION(pthread_mutex_trylock);
 FIRST_VERSION(pthread_once);
 FIRST_VERSION(pthread_setspecific);
 FIRST_VERSION(pthread_sigmask);
+__asm__(".symver dladdr1,dladdr1@GLIBC_2.3.3");
 
 #undef FIRST_VERSION
 #endif

@@ -17,6 +17,7 @@
 #include "gpumem/preload/gate.h"
 #include "gpumem/preload/ipc.h"
 #include "gpumem/preload/memory.h"
+#include "gpumem/preload/symbols.h"
 #include "gpumem/preload/unmovable.h"
 #include "gpumem/protocol.h"
 #include "gpumem/vault.h"
@@ -112,6 +113,9 @@ static int close_gate(const struct gpumem_request *request)
 
 static int take_step(const struct gpumem_request *request, int received, struct gpumem_reply *reply)
 {
+    /* No library may call the driver past the gate once the memory is away. */
+    if (state == GPUMEM_RUNNING)
+        symbols_catch_up();
     switch (request->step) {
     case GPUMEM_INSPECT:
         /* Without the lock, because a call of the program may hold it while it waits for its

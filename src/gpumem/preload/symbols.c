@@ -22,6 +22,8 @@ enum { ATTEMPTS_MAXIMUM = 100 };
 
 void *(*symbols_real_dlsym)(void *handle, const char *name);
 
+static symbols_dlopen *real_dlopen;
+
 static struct library {
     uintptr_t begin, end; /* addresses of the driver's library; 0: it is not loaded */
     const char *path;
@@ -38,6 +40,10 @@ static void find_real_dlsym(void)
         return;
     /* dlsym(3) is replaced by this library, so its address comes from dlvsym(3). */
     found = dlvsym(RTLD_NEXT, "dlsym", "GLIBC_2.2.5");
+    /* By name alone, which also finds the function of a sanitizer. */
+    __atomic_store_n((void **)&real_dlopen,
+                     ((void *(*)(void *, const char *))(uintptr_t)found)(RTLD_NEXT, "dlopen"),
+                     __ATOMIC_RELAXED);
     __atomic_store_n((void **)&symbols_real_dlsym, found, __ATOMIC_RELEASE);
 }
 
@@ -90,7 +96,7 @@ static bool driver_is_loaded(void)
      * waits for it. All threads that do so at the same time find the same. */
     if (dl_iterate_phdr(find_driver_library, &found) == 0)
         return false;
-    found.handle = dlopen(found.path, RTLD_LAZY | RTLD_NOLOAD);
+    found.handle = real_dlopen(found.path, RTLD_LAZY | RTLD_NOLOAD);
     if (!found.handle)
         return false;
     library.begin = found.begin;
@@ -328,16 +334,66 @@ static void replace_in_new_objects(void)
     (void)pthread_mutex_unlock(&symbols_mutex);
 }
 
-void *symbols_answer(void *handle, const char *name)
+void symbols_catch_up(void)
+{
+    /* Before the driver is known, no memory is this library's. */
+    if (__atomic_load_n(&library.handle, __ATOMIC_ACQUIRE))
+        replace_in_new_objects();
+}
+
+/* A plugin may register its functions from its constructor, so that no dlsym(3) follows. */
+static void *open_and_replace(const char *path, int flags)
+{
+    void *handle = real_dlopen(path, flags);
+
+    if (handle) {
+        symbols_catch_up();
+        (void)dlerror(); /* an error of that is none of the program's */
+    }
+    return handle;
+}
+
+symbols_dlopen *symbols_choose_dlopen(const char *path)
+{
+    find_real_dlsym();
+    /* Other paths depend on the caller: its RUNPATH, or its $ORIGIN (ld.so(8)). */
+    return path && strchr(path, '/') && !strchr(path, '$') ? open_and_replace : real_dlopen;
+}
+
+/* Whether RTLD_NEXT finds a function of another library before the driver's. Libraries that replace
+ * functions are loaded before the C library. */
+static bool is_replaced_after(const void *caller, const char *name)
+{
+    struct link_map *object;
+    bool replaced = false;
+    Dl_info info;
+
+    if (!dladdr1(caller, &info, (void **)&object, RTLD_DL_LINKMAP))
+        return true;
+    while (!replaced && (object = object->l_next) && !is_driver_path(object->l_name) &&
+           !strstr(object->l_name, "/libc.so")) {
+        void *handle = real_dlopen(object->l_name, RTLD_LAZY | RTLD_NOLOAD);
+        void *function = handle ? symbols_real_dlsym(handle, name) : NULL;
+
+        replaced = function && !is_in_driver(function);
+        if (handle)
+            (void)dlclose(handle);
+    }
+    return replaced;
+}
+
+void *symbols_answer(void *handle, const char *name, const void *caller)
 {
     void *function;
 
     find_real_dlsym();
     replace_in_new_objects();
-    /* RTLD_NEXT depends on the caller of dlsym(3), which would be this library here. */
-    if (!library.handle || !name || !is_driver_name(name) || handle == RTLD_NEXT)
+    if (!library.handle || !name || !is_driver_name(name))
         return NULL;
-    function = symbols_real_dlsym(handle, name);
+    /* RTLD_NEXT depends on the caller of dlsym(3), which would be this library here. */
+    if (handle == RTLD_NEXT && is_replaced_after(caller, name))
+        return NULL;
+    function = symbols_real_dlsym(handle == RTLD_NEXT ? library.handle : handle, name);
     /* A library that was loaded with RTLD_LOCAL also finds functions of those that it is linked
      * with. That depends on the caller, too. */
     if (!function && handle == RTLD_DEFAULT)

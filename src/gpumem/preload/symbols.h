@@ -11,4 +11,13 @@
 extern void *(*symbols_real_dlsym)(void *handle, const char *name);
 
 /* The result of dlsym(3), for enter.S. NULL: the C library's function is called. */
-void *symbols_answer(void *handle, const char *name);
+void *symbols_answer(void *handle, const char *name, const void *caller);
+
+typedef void *symbols_dlopen(const char *path, int flags);
+
+/* The function that answers dlopen(3) for this path, for enter.S. */
+symbols_dlopen *symbols_choose_dlopen(const char *path);
+
+/* Replaces the driver's functions in libraries that were loaded since the last dlsym(3). It may
+ * wait for a thread that loads a library, so the gate has to be open. */
+void symbols_catch_up(void);
