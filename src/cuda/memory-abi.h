@@ -69,6 +69,8 @@ typedef stasis_cu_result stasis_cu_ctx_get_current(stasis_cu_context *context);
 typedef stasis_cu_result stasis_cu_ctx_set_current(stasis_cu_context context);
 typedef stasis_cu_result stasis_cu_ctx_get_device(stasis_cu_device *device);
 typedef stasis_cu_result stasis_cu_ctx_synchronize(void);
+typedef stasis_cu_result stasis_cu_ctx_synchronize_v2(stasis_cu_context context); /* CUDA 13 */
+typedef stasis_cu_result stasis_cu_mem_get_info(size_t *available, size_t *total);
 typedef stasis_cu_result stasis_cu_ctx_enable_peer_access(stasis_cu_context peer, unsigned flags);
 typedef stasis_cu_result stasis_cu_ctx_destroy(stasis_cu_context context);
 typedef stasis_cu_result stasis_cu_primary_context_retain(stasis_cu_context *context,

@@ -456,6 +456,30 @@ def test_plugin_that_is_not_looked_into(setup, by_path):
     source.verify()
 
 
+FREED_IN_ORDER = """
+import ctypes
+cuda = ctypes.CDLL("libcuda.so.1")
+context, event, pointer, size = (ctypes.c_void_p() for _ in range(4))
+cuda.cuInit(0), cuda.cuDevicePrimaryCtxRetain(ctypes.byref(context), 0), cuda.cuCtxSetCurrent(context)
+cuda.cuEventCreate(ctypes.byref(event), 0)
+for wait, argument in (("cuCtxSynchronize", None), ("cuCtxSynchronize_v2", None), ("cuEventSynchronize", event),
+                       ("cuStreamSynchronize", None), ("cuStreamSynchronize_ptsz", None)):
+    suffix = "_ptsz" * wait.endswith("_ptsz")
+    print(cuda.cuMemAlloc_v2(ctypes.byref(pointer), 600 << 20), cuda["cuMemFreeAsync" + suffix](pointer, None),
+          cuda.cuEventRecord(event, None), cuda[wait](argument),
+          cuda.cuMemAllocPitch_v2(ctypes.byref(pointer), ctypes.byref(size), 1 << 20, 600, 4),
+          cuda.cuMemFree_v2(pointer))
+"""
+
+
+def test_memory_is_free_after_waiting(setup):
+    # Also for allocations that the driver makes itself.
+    setup.machine(TWO_GPUS[0])
+    done = run_with(True, [sys.executable, "-c", FREED_IN_ORDER], FAKE_CUDA_CONFIG=str(setup.config),
+                    LD_LIBRARY_PATH=program("FAKE_CUDA"))
+    check(done == (0, "0 0 0 0 0 0\n" * 5, ""), str(done))
+
+
 def test_libraries_are_loaded_while_functions_are_looked_up(setup):
     # The linker still writes to the pages where the library replaces functions.
     done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "loads"], FAKE_CUDA_CONFIG=str(setup.config),

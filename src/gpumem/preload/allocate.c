@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gpumem/preload/allocate.h"
 
+#include <stdatomic.h>
 #include <stdbool.h>
 
 #include "gpumem/preload/driver.h"
@@ -8,8 +9,8 @@
 #include "gpumem/preload/service.h"
 
 static unsigned captures; /* number of streams that are being captured */
-/* Whether there may be mappings that were freed and still exist. Used with the memory lock. */
-static bool some_freed;
+/* Whether there may be mappings that were freed and still exist. Changed with the memory lock. */
+static atomic_bool some_freed;
 /* for each device a mask of those that may use its memory */
 static uint64_t peers[MEMORY_DEVICES_MAXIMUM];
 
@@ -109,12 +110,8 @@ static stasis_cu_result allocate_on_device(stasis_cu_pointer *pointer, size_t si
 bool allocate_await_freed(void)
 {
     stasis_cu_context context = NULL;
-    bool any;
 
-    memory_lock();
-    any = some_freed;
-    memory_unlock();
-    return any && !allocate_captures_running() &&
+    return some_freed && !allocate_captures_running() &&
            driver.ctx_get_current(&context) == STASIS_CU_SUCCESS &&
            allocate_await_work(context) == STASIS_CU_SUCCESS;
 }
@@ -170,24 +167,26 @@ stasis_cu_result allocate_unmap(struct memory_mapping *mapping)
     return memory_drop_object(object);
 }
 
-/* Finds memory that was freed and that no stream uses any more. */
-static struct memory_mapping *find_freed(void)
+/* Finds memory that was freed and that no stream uses any more. With `may_wait`, also memory for
+ * which that is unknown. */
+static struct memory_mapping *find_freed(bool may_wait)
 {
     struct memory_mapping *first;
+    bool remains = false;
     size_t count;
 
     /* During a capture, the driver must not be asked about events. */
     if (!some_freed || allocate_captures_running())
         return NULL;
-    /* The loop sets it again if any freed mapping remains, even one that is still in use. */
-    some_freed = false;
     count = memory_range(0, UINT64_MAX, &first);
     for (size_t i = 0; i < count; i++) {
-        some_freed = some_freed || first[i].freed;
+        remains = remains || first[i].freed;
         if (first[i].freed &&
-            (!first[i].unused || driver.event_query(first[i].unused) != STASIS_CU_ERROR_NOT_READY))
+            (first[i].unused ? driver.event_query(first[i].unused) != STASIS_CU_ERROR_NOT_READY
+                             : may_wait))
             return &first[i];
     }
+    some_freed = remains;
     return NULL;
 }
 
@@ -197,7 +196,7 @@ void allocate_free_late(void)
     struct memory_mapping *mapping;
 
     memory_lock();
-    while (result == STASIS_CU_SUCCESS && (mapping = find_freed()) != NULL) {
+    while (result == STASIS_CU_SUCCESS && (mapping = find_freed(true)) != NULL) {
         stasis_cu_pointer start = mapping->start;
         stasis_cu_context context = mapping->context;
 
@@ -213,6 +212,19 @@ void allocate_free_late(void)
         if (result == STASIS_CU_SUCCESS)
             result = allocate_unmap(mapping);
     }
+    memory_unlock();
+}
+
+void allocate_free_unused(void)
+{
+    struct memory_mapping *mapping;
+
+    if (!some_freed)
+        return;
+    memory_lock();
+    do
+        mapping = find_freed(false);
+    while (mapping && allocate_unmap(mapping) == STASIS_CU_SUCCESS);
     memory_unlock();
 }
 

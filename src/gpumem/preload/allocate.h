@@ -44,3 +44,7 @@ void allocate_end_context(stasis_cu_context context);
  * unless a capture is still running or the stream still uses it. Call it without the memory lock,
  * because it waits for the GPU. */
 void allocate_free_late(void);
+
+/* Frees only the memory that the streams are done with, and never waits for the GPU. Costs next to
+ * nothing if there is none. Call it without the memory lock. */
+void allocate_free_unused(void);

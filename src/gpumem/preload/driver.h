@@ -16,6 +16,7 @@ struct driver {
     stasis_cu_ctx_set_current *ctx_set_current;
     stasis_cu_ctx_get_device *ctx_get_device;
     stasis_cu_ctx_synchronize *ctx_synchronize;
+    stasis_cu_ctx_synchronize_v2 *ctx_synchronize_v2; /* NULL before CUDA 13 */
     stasis_cu_ctx_enable_peer_access *ctx_enable_peer_access;
     stasis_cu_ctx_destroy *ctx_destroy;
     stasis_cu_primary_context_retain *primary_context_retain; /* these may be NULL */
@@ -25,6 +26,7 @@ struct driver {
     stasis_cu_mem_alloc *mem_alloc;
     stasis_cu_mem_free *mem_free;
     stasis_cu_mem_free_async *mem_free_async, *mem_free_async_ptsz;
+    stasis_cu_mem_get_info *mem_get_info;
     stasis_cu_mem_get_address_range *mem_get_address_range;
     stasis_cu_pointer_get_attribute *pointer_get_attribute;
     stasis_cu_pointer_get_attributes *pointer_get_attributes;
@@ -55,6 +57,8 @@ struct driver {
     stasis_cu_event_destroy *event_destroy;
     stasis_cu_event_record *event_record, *event_record_ptsz;
     stasis_cu_event_query *event_query;
+    stasis_cu_event_synchronize *event_synchronize;
+    stasis_cu_stream_synchronize *stream_synchronize, *stream_synchronize_ptsz;
     stasis_cu_stream_get_context *stream_get_context;
     stasis_cu_stream_begin_capture *stream_begin_capture, *stream_begin_capture_ptsz;
     stasis_cu_stream_begin_capture_to_graph *stream_begin_capture_to_graph;

@@ -11,6 +11,7 @@
 #include "gpumem/preload/gate.h"
 #include "gpumem/preload/handles.h"
 #include "gpumem/preload/ipc.h"
+#include "gpumem/preload/waits.h"
 
 static stasis_cu_get_proc_address get_proc_address_v2;
 static stasis_cu_get_proc_address_v1 get_proc_address;
@@ -37,6 +38,12 @@ static const struct {
     REPLACE(pointer_get_attribute, allocate_pointer_get_attribute),
     REPLACE(pointer_get_attributes, allocate_pointer_get_attributes),
     REPLACE(ctx_enable_peer_access, allocate_ctx_enable_peer_access),
+    REPLACE(ctx_synchronize, waits_ctx_synchronize),
+    REPLACE(ctx_synchronize_v2, waits_ctx_synchronize_v2),
+    REPLACE(stream_synchronize, waits_stream_synchronize),
+    REPLACE(stream_synchronize_ptsz, waits_stream_synchronize_ptsz),
+    REPLACE(event_synchronize, waits_event_synchronize),
+    REPLACE(mem_get_info, waits_mem_get_info),
     REPLACE(ctx_destroy, contexts_ctx_destroy),
     REPLACE(primary_context_release, contexts_primary_release),
     REPLACE(primary_context_release_v2, contexts_primary_release_v2),

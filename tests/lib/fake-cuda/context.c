@@ -242,6 +242,12 @@ int cuCtxSynchronize(void)
     return fake_call_end(result);
 }
 
+/* Only for the current context, which NULL stands for. */
+int cuCtxSynchronize_v2(void *context)
+{
+    return context ? STASIS_CU_ERROR_NOT_SUPPORTED : cuCtxSynchronize();
+}
+
 /* --- kernels and the memory of other devices --- */
 
 bool fake_peer_enabled(int device, int peer)

@@ -131,6 +131,7 @@ int cuCtxPushCurrent_v2(void *context);
 int cuCtxPopCurrent_v2(void **context);
 int cuCtxGetDevice(int *device);
 int cuCtxSynchronize(void);
+int cuCtxSynchronize_v2(void *context);
 int cuDeviceCanAccessPeer(int *possible, int device, int peer);
 int cuCtxEnablePeerAccess(void *peer_context, unsigned flags);
 int cuCtxDisablePeerAccess(void *peer_context);
