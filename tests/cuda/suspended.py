@@ -23,6 +23,7 @@ from harness.processes import read
 pytestmark = pytest.mark.fake_only
 FAULTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
 IPC_WORKLOAD = pathlib.Path(__file__).parent / "ipc-workload.py"
+SHARING_WORKLOAD = IPC_WORKLOAD.with_name("sharing-workload.py")
 # The GPU that the stand-in has if no other is named, with less memory, and who uses it.
 GPU = "gpu GPU-fa6e0000-0000-4000-8000-000000000001 1000 0 Fake H200"
 USE = "use GPU-fa6e0000-0000-4000-8000-000000000001"
@@ -326,6 +327,20 @@ def test_memory_that_processes_share(subject):
         subject.verify()
     subject.expect_refused("gpu-memory-shared", "suspend", "--pid", child, status=3)
     subject.verify()
+
+
+def suspend_and_save(subject):
+    subject.suspend()
+    subject.resume()
+    subject.verify()
+    done = subject.tool.run("checkpoint", subject.name, "--leave-running")
+    check(done.returncode == 0 and "gpu-memory-copied" not in done.stderr, str(done))
+    subject.verify()
+
+
+@pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "kept_descriptor")
+def test_memory_that_was_exported_twice(subject):
+    suspend_and_save(subject)
 
 
 @pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", "--small", ready="ok")

@@ -13,6 +13,26 @@
 
 enum { CLOSE_ON_EXEC = 1 }; /* MFD_CLOEXEC, which older C libraries lack */
 
+/* Descriptors that the program had, and may still have. Most programs close them at once, so the
+ * same few numbers return. */
+static struct known_descriptor {
+    int fd;
+    uint32_t object;
+} known_descriptors[2 * VAULT_OBJECTS];
+static size_t known_count;
+
+void descriptors_note(int fd, uint32_t object)
+{
+    size_t i = 0;
+
+    while (i < known_count && known_descriptors[i].fd != fd)
+        i++;
+    if (i == sizeof known_descriptors / sizeof known_descriptors[0])
+        return;
+    known_descriptors[i] = (struct known_descriptor){fd, object};
+    known_count += i == known_count;
+}
+
 /* The program may have closed a descriptor, and its number be that of another device of the driver.
  * So kcmp(2) compares the open files. Where that is not permitted, the descriptor stays. */
 static bool is_same_file(int a, int b)
@@ -64,58 +84,63 @@ static bool is_file_of(int fd, uint32_t object)
     return read_file(fd, &handle) && ipc_is_handle_of(&handle, object);
 }
 
-void descriptors_hide(void)
+/* Each of the next two returns whether it has replaced the descriptor. */
+static bool hide_descriptor(const struct known_descriptor *known, struct groups_look *look)
+{
+    const struct memory_object *object = memory_object_at(known->object);
+    long flags = object && object->group >= 0 ? descriptor_flags(known->fd) : -1;
+    int memory = flags >= 0 ? groups_take(look, object->group, object->slot) : -1;
+    int file = memory >= 0 && is_same_file(memory, known->fd) ? make_file(known->object) : -1;
+    bool replaces = file >= 0 && is_same_file(memory, known->fd);
+
+    if (replaces)
+        replace_file(known->fd, file, flags);
+    if (file >= 0)
+        (void)close(file);
+    if (memory >= 0)
+        (void)close(memory);
+    return replaces;
+}
+
+static bool show_descriptor(const struct known_descriptor *known, struct groups_look *look)
+{
+    const struct memory_object *object = memory_object_at(known->object);
+    long flags = object ? descriptor_flags(known->fd) : -1;
+    int memory = flags >= 0 && is_file_of(known->fd, known->object)
+                     ? groups_take(look, object->group, object->slot)
+                     : -1;
+    bool replaces = memory >= 0 && is_file_of(known->fd, known->object);
+
+    if (replaces)
+        replace_file(known->fd, memory, flags);
+    if (memory >= 0)
+        (void)close(memory);
+    return replaces;
+}
+
+/* Forgets the descriptors that the program has closed. */
+static void replace_descriptors(bool (*replace)(const struct known_descriptor *known,
+                                                struct groups_look *look))
 {
     struct groups_look look = GROUPS_LOOK_INIT;
+    size_t kept = 0;
 
-    for (uint32_t i = 0; i < VAULT_OBJECTS; i++) {
-        struct memory_object *object = memory_object_at(i);
-        int memory, file;
-        long flags;
-
-        if (!object || object->descriptor == 0 || object->group < 0)
-            continue;
-        flags = descriptor_flags(object->descriptor);
-        if (flags < 0) { /* most programs close it at once */
-            object->descriptor = 0;
-            continue;
-        }
-        memory = groups_take(&look, object->group, object->slot);
-        file = memory >= 0 && is_same_file(memory, object->descriptor) ? make_file(i) : -1;
-        if (file >= 0 && is_same_file(memory, object->descriptor))
-            replace_file(object->descriptor, file, flags);
-        else
-            object->descriptor = 0;
-        if (file >= 0)
-            (void)close(file);
-        if (memory >= 0)
-            (void)close(memory);
+    for (size_t i = 0; i < known_count; i++) {
+        if (replace(&known_descriptors[i], &look))
+            known_descriptors[kept++] = known_descriptors[i];
     }
+    known_count = kept;
     groups_look_end(&look);
+}
+
+void descriptors_hide(void)
+{
+    replace_descriptors(hide_descriptor);
 }
 
 void descriptors_show(void)
 {
-    struct groups_look look = GROUPS_LOOK_INIT;
-
-    for (uint32_t i = 0; i < VAULT_OBJECTS; i++) {
-        struct memory_object *object = memory_object_at(i);
-        int memory = -1;
-        long flags;
-
-        if (!object || object->descriptor == 0)
-            continue;
-        flags = descriptor_flags(object->descriptor);
-        if (flags >= 0 && is_file_of(object->descriptor, i))
-            memory = groups_take(&look, object->group, object->slot);
-        if (memory >= 0 && is_file_of(object->descriptor, i))
-            replace_file(object->descriptor, memory, flags);
-        else
-            object->descriptor = 0;
-        if (memory >= 0)
-            (void)close(memory);
-    }
-    groups_look_end(&look);
+    replace_descriptors(show_descriptor);
 }
 
 int descriptors_resolve(int fd)

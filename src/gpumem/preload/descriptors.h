@@ -9,6 +9,11 @@
  */
 #pragma once
 
+#include <stdint.h>
+
+/* Notes that the program has exported or imported an object by this descriptor. */
+void descriptors_note(int fd, uint32_t object);
+
 /* While the groups still have the memory (groups.h). */
 void descriptors_hide(void);
 

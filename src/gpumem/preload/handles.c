@@ -280,7 +280,7 @@ stasis_cu_result handles_mem_export(void *shareable, stasis_cu_handle handle, in
         (object->properties.requested_handle_types & type))
         fd = memory_export(object);
     if (fd >= 0)
-        object->descriptor = fd;
+        descriptors_note(fd, index);
     memory_unlock();
     if (fd < 0)
         return STASIS_CU_ERROR_INVALID_VALUE;

@@ -239,7 +239,7 @@ void memory_note_import(struct memory_object *object, int fd)
     int current = 0;
 
     object->imported = true;
-    object->descriptor = fd;
+    descriptors_note(fd, (uint32_t)(object - objects));
     /* If this process does not see the GPU, the number means nothing here. Any GPU will do: the
      * other process hands over the same memory, and knows where it is. */
     if (driver.device_get_uuid(&uuid, location->id) != STASIS_CU_SUCCESS) {

@@ -35,9 +35,6 @@ struct memory_object {
     bool foreign;     /* another process may have it, too */
     bool imported;    /* another process has made it */
     uint64_t serial;  /* in its handles of legacy IPC; 0: none was created */
-    /* The last descriptor of it that the program had, and may still have (descriptors.h); 0: none.
-     */
-    int32_t descriptor;
 };
 
 struct memory_mapping {
