@@ -65,6 +65,7 @@ static const struct meaning meanings[] = {
     {"cuda-mig", STATUS_REFUSED},
     {"cuda-device-map", STATUS_REFUSED},
     {"gpu-memory-shared", STATUS_REFUSED},
+    {"gpu-memory-unmapped", STATUS_REFUSED},
     {"gpu-memory-pieces", STATUS_REFUSED},
     {"gpu-mig-in-use", STATUS_REFUSED},
     {"gpu-mps-in-use", STATUS_REFUSED},

@@ -171,10 +171,10 @@ int device_objects_from_json(const json_t *json, struct device_objects *ret_obje
         int gpu;
 
         valid = json_unpack(json_array_get(list, i), "[i, I, I]", &gpu, &size, &repeat) == 0 &&
-                gpu >= 0 && size > 0 && repeat > 0;
+                gpu >= 0 && gpu < VAULT_GPUS && size > 0 && repeat > 0;
         for (json_int_t k = 0; valid && k < repeat; k++)
             valid = objects_add(
-                &objects, &(struct vault_object){.size = (uint64_t)size, .gpu = (uint32_t)gpu});
+                &objects, &(struct vault_object){.size = (uint64_t)size, .gpu = (uint8_t)gpu});
     }
     valid = valid && read_same(json_object_get(json, "same"), &objects);
     if (r < 0 || !valid) {

@@ -120,8 +120,7 @@ static int receive_object(void *context, const struct device_objects *objects, u
     save->sizes[save->object_count++] = object->size;
     if (!(object->flags & VAULT_SHARED))
         return map_object(save, objects, index, *fd, piece, error);
-    return shared_objects_add(save->shared_objects, process, index, object->size,
-                              object->flags & VAULT_IMPORTED, steal_fd(fd)) == 0
+    return shared_objects_add(save->shared_objects, process, index, object, steal_fd(fd)) == 0
                ? 0
                : error_set(error, "gpu-memory-pieces", E2BIG,
                            "The processes share more than %d pieces of GPU memory",
@@ -142,6 +141,10 @@ static int map_shared_objects(struct device_save *save, struct error *error)
 
         if (shared_objects_original(shared, entry->process, entry->object))
             save->sizes[piece] = 0;
+        else if (entry->described.sharing & VAULT_SIZE_UNKNOWN)
+            r = error_set(error, "gpu-memory-unmapped", 0,
+                          "Process %d has imported GPU memory, and not mapped it yet",
+                          (int)process->inner);
         else
             r = map_object(save, &process->objects, entry->object, entry->fd, &save->objects[piece],
                            error);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <linux/kcmp.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -11,7 +12,7 @@
 #include "basic/text.h"
 
 int shared_objects_add(struct shared_objects *objects, uint32_t process, uint32_t object,
-                       uint64_t size, bool imported, int fd)
+                       const struct vault_object *described, int fd)
 {
     if (objects->count == SHARED_OBJECTS_MAXIMUM) {
         (void)close(fd);
@@ -19,8 +20,7 @@ int shared_objects_add(struct shared_objects *objects, uint32_t process, uint32_
     }
     objects->list[objects->count++] = (struct shared_object){.process = process,
                                                              .object = object,
-                                                             .size = size,
-                                                             .imported = imported,
+                                                             .described = *described,
                                                              .of_process = process,
                                                              .of_object = object,
                                                              .fd = fd};
@@ -48,13 +48,29 @@ static int compare_files(const void *a, const void *b)
     }
 }
 
+static bool is_imported(const struct shared_object *entry)
+{
+    return entry->described.flags & VAULT_IMPORTED;
+}
+
 /* Whether an object describes the same memory better than another one. */
 static bool is_better(const struct shared_object *entry, const struct shared_object *other)
 {
     /* A process may have mapped only the beginning of what it has imported. */
-    if (entry->size != other->size)
-        return entry->size > other->size;
-    return entry->imported != other->imported ? other->imported : entry < other;
+    if (entry->described.size != other->described.size)
+        return entry->described.size > other->described.size;
+    if ((entry->described.sharing ^ other->described.sharing) & VAULT_SIZE_UNKNOWN)
+        return other->described.sharing & VAULT_SIZE_UNKNOWN;
+    return is_imported(entry) != is_imported(other) ? is_imported(other) : entry < other;
+}
+
+/* Whether processes outside the list may have memory that `count` objects in it are. `maker`: the
+ * one that was not imported, or NULL. Nobody knows where a program has sent an exported descriptor,
+ * so one importer in the list is taken for all. */
+static bool has_outside_users(const struct shared_object *maker, uint32_t count)
+{
+    return !maker || count - 1 < maker->described.openers ||
+           (count == 1 && !(maker->described.sharing & VAULT_ONLY_IPC));
 }
 
 void shared_objects_find(struct shared_objects *objects)
@@ -67,8 +83,7 @@ void shared_objects_find(struct shared_objects *objects)
         sorted[i] = &objects->list[i];
     qsort(sorted, objects->count, sizeof *sorted, compare_files);
     for (uint32_t i = 0, equal; i < objects->count; i += equal) {
-        const struct shared_object *best = sorted[i];
-        bool all_imported = true;
+        const struct shared_object *best = sorted[i], *maker = NULL;
 
         for (equal = 1; i + equal < objects->count; equal++) {
             if (compare_files(&sorted[i], &sorted[i + equal]) != 0)
@@ -79,9 +94,9 @@ void shared_objects_find(struct shared_objects *objects)
         for (uint32_t k = i; k < i + equal; k++) {
             sorted[k]->of_process = best->process;
             sorted[k]->of_object = best->object;
-            all_imported &= sorted[k]->imported;
+            maker = is_imported(sorted[k]) ? maker : sorted[k];
         }
-        objects->unmatched += equal == 1 || all_imported;
+        objects->unmatched += has_outside_users(maker, equal);
     }
 }
 

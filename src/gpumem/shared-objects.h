@@ -4,17 +4,19 @@
  * kernel (kcmp(2)), they are the same memory. It is saved once, and restored as one object. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "gpumem/vault.h"
 
 enum { SHARED_OBJECTS_MAXIMUM = 16384 };
 
 /* An object that may be shared, as one process has it. */
 struct shared_object {
     uint32_t process, object; /* indexes of the process, and of the object in it */
-    uint64_t size;            /* as far as the process has mapped it, if it is imported */
-    bool imported;            /* VAULT_IMPORTED: its GPU may be wrong */
+    /* If it is imported, its GPU may be wrong, and its size is as far as the process has mapped it.
+     */
+    struct vault_object described;
     /* The largest object with the same memory, whose bytes and GPU are saved; itself: it is that
      * one. */
     uint32_t of_process, of_object;
@@ -23,14 +25,14 @@ struct shared_object {
 
 struct shared_objects {
     uint32_t count;
-    uint32_t unmatched; /* objects that only one process in the list has, or that none has made */
+    uint32_t unmatched; /* objects that processes outside the list may have, too */
     struct shared_object list[SHARED_OBJECTS_MAXIMUM];
 };
 
 /* Adds an object, in the order of processes and objects, and takes over its descriptor. Returns 0,
  * or -E2BIG when there are too many. */
 int shared_objects_add(struct shared_objects *objects, uint32_t process, uint32_t object,
-                       uint64_t size, bool imported, int fd);
+                       const struct vault_object *described, int fd);
 
 /* Finds out which objects are the same. */
 void shared_objects_find(struct shared_objects *objects);

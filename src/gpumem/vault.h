@@ -35,9 +35,17 @@ enum {
  * different GPUs also number them differently. */
 #define VAULT_IMPORTED (UINT32_C(1) << 31)
 
+enum vault_sharing {
+    VAULT_ONLY_IPC = 1,     /* no other process has it besides the openers */
+    VAULT_SIZE_UNKNOWN = 2, /* it was imported and never mapped, so `size` is only a minimum */
+};
+
 struct vault_object {
     uint64_t size;
-    uint32_t gpu; /* index in `gpus` of struct vault_header */
+    uint8_t gpu; /* index in `gpus` of struct vault_header */
+    /* The next two are 0 from older libraries. */
+    uint8_t sharing;  /* enum vault_sharing */
+    uint16_t openers; /* running processes that have opened it by legacy IPC */
     /* VAULT_SHARED, VAULT_IMPORTED, and VAULT_ACCESS << N for each GPU N of the header (below
      * VAULT_ACCESS_GPUS) that can access it besides its own. Older libraries set only the first. */
     uint32_t flags;

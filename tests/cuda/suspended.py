@@ -343,6 +343,33 @@ def test_memory_that_was_exported_twice(subject):
     suspend_and_save(subject)
 
 
+@pytest.mark.parametrize("kind", ["closed", "ended"])
+def test_memory_that_is_no_longer_shared(setup, kind):
+    subject = Subject(setup, sys.executable, SHARING_WORKLOAD, kind)
+    try:
+        suspend_and_save(subject)
+    finally:
+        subject.close()
+
+
+@pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "open")
+def test_memory_that_is_also_shared_outside(subject):
+    environment = {**subject.setup.environment, "LD_PRELOAD": program("GPUMEM_LIBRARY")}
+    with subprocess.Popen([sys.executable, SHARING_WORKLOAD, "outsider", subject.log_lines()[0].split()[1]],
+                          env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as outsider:
+        check(outsider.stdout.readline() == b"ready\n", "the other process has opened the memory")
+        subject.expect_refused("gpu-memory-shared", "suspend", subject.name, status=3)
+        subject.verify()
+    suspend_and_save(subject)
+
+
+@pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "never_mapped")
+def test_imported_memory_of_unknown_size(subject):
+    for command in ("suspend", "checkpoint"):
+        subject.expect_refused("gpu-memory-unmapped", command, subject.name, status=3)
+        subject.verify()
+
+
 @pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", "--small", ready="ok")
 def test_small_memory_that_processes_share(subject):
     # The driver would hang with the process that has opened it, and that has no other memory.

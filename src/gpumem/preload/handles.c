@@ -179,8 +179,10 @@ stasis_cu_result handles_mem_map(stasis_cu_pointer pointer, size_t size, size_t 
     result = driver.mem_map(pointer, size, offset, object ? object->handle : handle, flags);
     /* The size of imported memory is unknown. It is at least as large as the part that is
      * mapped. */
-    if (object && result == STASIS_CU_SUCCESS && offset + size > object->size)
-        object->size = offset + size;
+    if (object && result == STASIS_CU_SUCCESS) {
+        object->size = offset + size > object->size ? offset + size : object->size;
+        object->size_unknown = false;
+    }
     if (object && result == STASIS_CU_SUCCESS && !memory_add_mapping(&mapping)) {
         (void)driver.mem_unmap(pointer, size);
         result = STASIS_CU_ERROR_OUT_OF_MEMORY;
@@ -279,8 +281,10 @@ stasis_cu_result handles_mem_export(void *shareable, stasis_cu_handle handle, in
     if (object && shareable && flags == 0 && type == STASIS_CU_MEM_HANDLE_TYPE_POSIX_FD &&
         (object->properties.requested_handle_types & type))
         fd = memory_export(object);
-    if (fd >= 0)
+    if (fd >= 0) {
+        object->uncounted = true;
         descriptors_note(fd, index);
+    }
     memory_unlock();
     if (fd < 0)
         return STASIS_CU_ERROR_INVALID_VALUE;
@@ -308,10 +312,12 @@ static void note_imported(stasis_cu_handle *handle, int type, int fd)
     if (type == STASIS_CU_MEM_HANDLE_TYPE_POSIX_FD && is_movable_import(&properties))
         object = add_program_object(MEMORY_GRANULE, &properties, handle);
     service_note_import();
-    if (object < 0)
+    if (object < 0) {
         unmovable_add(*handle, kind, true);
-    else
+    } else {
+        memory_object_at((uint32_t)object)->size_unknown = true;
         memory_note_import(memory_object_at((uint32_t)object), fd);
+    }
     memory_unlock();
 }
 

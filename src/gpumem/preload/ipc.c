@@ -15,6 +15,7 @@
 #include "gpumem/preload/allocate.h"
 #include "gpumem/preload/driver.h"
 #include "gpumem/preload/memory.h"
+#include "gpumem/preload/openers.h"
 #include "gpumem/preload/service.h"
 #include "gpumem/preload/unmovable.h"
 #include "gpumem/protocol.h"
@@ -32,7 +33,7 @@ struct ipc_handle {
     uint32_t device;
     uint64_t pids;   /* pid namespace of the process that has made it */
     uint64_t serial; /* of the object, whose index is used again after it is freed */
-    uint64_t reserved;
+    uint64_t closes; /* 1: the message says that its sender has closed the memory */
 };
 
 _Static_assert(sizeof(struct ipc_handle) == sizeof(struct stasis_cu_ipc_mem_handle), "the handle");
@@ -150,21 +151,32 @@ bool ipc_is_handle_of(const struct stasis_cu_ipc_mem_handle *handle, uint32_t ob
 
 /* --- the process that has the memory --- */
 
-/* As with the driver, processes of the same user may share memory. */
-static bool is_same_user(int peer)
+/* Returns a descriptor of the memory, or -1. Call it with the memory lock held. */
+static int answer_peer(const struct ipc_handle *handle, pid_t peer)
 {
-    struct ucred credentials;
-    socklen_t length = sizeof credentials;
+    struct memory_object *object = memory_object_at(handle->object);
+    int fd;
 
-    return getsockopt(peer, SOL_SOCKET, SO_PEERCRED, &credentials, &length) == 0 &&
-           (credentials.uid == geteuid() || credentials.uid == 0);
+    if (handle->closes) {
+        openers_remove(handle->serial, peer);
+        return -1;
+    }
+    if (!object || !object->serial || object->serial != handle->serial ||
+        object->size != handle->size)
+        return -1;
+    fd = memory_export(object);
+    /* Other handles stand for descriptors that the program has exported (descriptors.h). */
+    if (fd >= 0 && handle->requested > 0)
+        openers_add(handle->object, peer);
+    return fd;
 }
 
 void ipc_serve(void)
 {
     int peer = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
     const struct timeval timeout = {.tv_sec = 1};
-    struct memory_object *object;
+    struct ucred credentials;
+    socklen_t length = sizeof credentials;
     struct ipc_handle handle;
     int fd = -1;
 
@@ -174,13 +186,13 @@ void ipc_serve(void)
     }
     /* There is one service thread. A peer that sends nothing must not keep it from a checkpoint. */
     (void)setsockopt(peer, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-    if (is_same_user(peer) && recv(peer, &handle, sizeof handle, 0) == sizeof handle &&
-        handle.mark == HANDLE_MARK && handle.name == listener_name) {
+    /* As with the driver, processes of the same user may share memory. */
+    if (getsockopt(peer, SOL_SOCKET, SO_PEERCRED, &credentials, &length) == 0 &&
+        (credentials.uid == geteuid() || credentials.uid == 0) &&
+        recv(peer, &handle, sizeof handle, 0) == sizeof handle && handle.mark == HANDLE_MARK &&
+        handle.name == listener_name) {
         memory_lock();
-        object = memory_object_at(handle.object);
-        if (object && object->serial && object->serial == handle.serial &&
-            object->size == handle.size)
-            fd = memory_export(object);
+        fd = answer_peer(&handle, credentials.pid);
         memory_unlock();
     }
     if (fd >= 0) {
@@ -285,6 +297,24 @@ static int request_descriptor(const struct ipc_handle *handle)
     return fd;
 }
 
+/* Tells the process that has made a handle that this one no longer has its memory. Waits a moment
+ * until it has read that, because CRIU can't save a connection that is not accepted yet. */
+static void report_close(const struct ipc_handle *handle)
+{
+    const struct ipc_handle message = {
+        .mark = HANDLE_MARK, .name = handle->name, .serial = handle->serial, .closes = 1};
+    const struct timeval timeout = {.tv_sec = 1};
+    int maker = connect_to_maker(handle);
+    char byte;
+
+    if (maker < 0)
+        return;
+    (void)setsockopt(maker, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    if (send(maker, &message, sizeof message, MSG_NOSIGNAL) == sizeof message)
+        (void)TEMP_FAILURE_RETRY(recv(maker, &byte, 1, 0));
+    (void)close(maker);
+}
+
 int ipc_request(const struct stasis_cu_ipc_mem_handle *handle)
 {
     struct ipc_handle own;
@@ -341,6 +371,7 @@ static stasis_cu_result open_new(const struct ipc_handle *handle, int fd,
     mapping->opened = 1;
     mapping->origin = handle->name;
     mapping->origin_serial = handle->serial;
+    mapping->origin_pids = handle->pids;
     return STASIS_CU_SUCCESS;
 }
 
@@ -405,6 +436,8 @@ stasis_cu_result ipc_open_mem_handle(stasis_cu_pointer *pointer,
     memory_unlock();
     if (fd >= 0)
         (void)close(fd);
+    if (fd >= 0 && result != STASIS_CU_SUCCESS)
+        report_close(&own);
     return result;
 }
 
@@ -419,6 +452,7 @@ static struct memory_mapping *find_opened_at(stasis_cu_pointer pointer)
 stasis_cu_result ipc_close_mem_handle(stasis_cu_pointer pointer)
 {
     struct memory_mapping *mapping;
+    struct ipc_handle closed = {.serial = 0};
     stasis_cu_context context = NULL;
     stasis_cu_result result;
     bool ours;
@@ -438,10 +472,16 @@ stasis_cu_result ipc_close_mem_handle(stasis_cu_pointer pointer)
         return result;
     memory_lock();
     mapping = find_opened_at(pointer);
-    if (!mapping)
+    if (!mapping) {
         result = STASIS_CU_ERROR_INVALID_VALUE;
-    else if (--mapping->opened == 0)
+    } else if (--mapping->opened == 0) {
+        closed = (struct ipc_handle){.name = mapping->origin,
+                                     .pids = mapping->origin_pids,
+                                     .serial = mapping->origin_serial};
         result = allocate_unmap(mapping);
+    }
     memory_unlock();
+    if (closed.serial && result == STASIS_CU_SUCCESS)
+        report_close(&closed);
     return result;
 }

@@ -238,7 +238,7 @@ void memory_note_import(struct memory_object *object, int fd)
     struct stasis_cu_uuid uuid;
     int current = 0;
 
-    object->imported = true;
+    object->imported = object->uncounted = true;
     descriptors_note(fd, (uint32_t)(object - objects));
     /* If this process does not see the GPU, the number means nothing here. Any GPU will do: the
      * other process hands over the same memory, and knows where it is. */
@@ -316,7 +316,10 @@ static int export_all(struct vault_packing *packing, struct gpumem_reply *reply)
         if (object.size == 0)
             continue;
         r = number_device(packing, objects[i].properties.location.id, reply);
-        object.gpu = (uint32_t)r;
+        object.gpu = (uint8_t)r;
+        object.sharing = (uint8_t)((objects[i].uncounted ? 0 : VAULT_ONLY_IPC) |
+                                   (objects[i].size_unknown ? VAULT_SIZE_UNKNOWN : 0));
+        object.openers = objects[i].openers;
         object.flags = describe_access(packing, &objects[i]);
         if (r >= 0)
             r = export_object(&objects[i], &look, reply);

@@ -31,10 +31,13 @@ struct memory_object {
      * has returned is kept in a group (gpumem/vault.h). -1: the driver exports the memory. */
     int32_t group;
     uint32_t slot;
-    uint64_t devices; /* mask of those that can access it, while it is handed over */
-    bool foreign;     /* another process may have it, too */
-    bool imported;    /* another process has made it */
-    uint64_t serial;  /* in its handles of legacy IPC; 0: none was created */
+    uint64_t devices;  /* mask of those that can access it, while it is handed over */
+    bool foreign;      /* another process may have it, too */
+    bool imported;     /* another process has made it */
+    bool uncounted;    /* another process may have it without being one of the openers */
+    bool size_unknown; /* imported, and not mapped yet */
+    uint16_t openers;  /* by legacy IPC, while it is handed over (openers.h) */
+    uint64_t serial;   /* in its handles of legacy IPC; 0: none was created */
 };
 
 struct memory_mapping {
@@ -45,10 +48,10 @@ struct memory_mapping {
     /* Size of the allocation by cuMemAlloc; 0: mapped by the program. */
     uint64_t requested;
     stasis_cu_context context; /* context of that allocation; NULL: it was destroyed */
-    /* For memory that was opened by legacy IPC: how often, and the object and socket name of the
-     * other process. */
+    /* For memory that was opened by legacy IPC: how often, and the object, socket name and pid
+     * namespace of the other process. */
     uint32_t opened;
-    uint64_t origin_serial, origin;
+    uint64_t origin_serial, origin, origin_pids;
     /* Freed during a stream capture, when waiting is not allowed, or in the order of a stream. */
     bool freed;
     stasis_cu_event unused;           /* complete when that stream has got so far; else NULL */

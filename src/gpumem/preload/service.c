@@ -17,6 +17,7 @@
 #include "gpumem/preload/gate.h"
 #include "gpumem/preload/ipc.h"
 #include "gpumem/preload/memory.h"
+#include "gpumem/preload/openers.h"
 #include "gpumem/preload/symbols.h"
 #include "gpumem/preload/unmovable.h"
 #include "gpumem/protocol.h"
@@ -62,6 +63,7 @@ static int hand_over_memory(struct gpumem_reply *reply)
     allocate_free_late();
     memory_lock();
     memory_count(reply);
+    openers_count();
     vault_raise_limit(&limit);
     r = memory_hand_over(&vault, reply);
     vault_restore_limit(&limit);

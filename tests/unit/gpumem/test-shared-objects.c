@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -16,10 +17,15 @@ enum { SMALL = 2 << 20, LARGE = 4 << 20, EXPORTER = 1 };
 
 static struct shared_objects objects;
 
+static const struct vault_object made = {.size = LARGE},
+                                 imported = {.size = LARGE, .flags = VAULT_IMPORTED};
+
 /* Each process has one object: the same memory. */
 static void add(uint32_t process, uint64_t size, bool opened, int memory)
 {
-    assert_int_equal(shared_objects_add(&objects, process, 0, size, opened, dup(memory)), 0);
+    const struct vault_object object = {.size = size, .flags = opened ? VAULT_IMPORTED : 0};
+
+    assert_int_equal(shared_objects_add(&objects, process, 0, &object, dup(memory)), 0);
 }
 
 static void assert_saved_by(uint32_t process, uint32_t processes)
@@ -80,12 +86,12 @@ static void test_thousands(void **state)
         skip();
     for (uint32_t i = 0; i < PIECES; i++) {
         first[i] = open("/dev/null", O_RDONLY | O_CLOEXEC);
-        assert_int_equal(shared_objects_add(&objects, 0, i, LARGE, false, first[i]), 0);
+        assert_int_equal(shared_objects_add(&objects, 0, i, &made, first[i]), 0);
     }
     /* In another order, and the last one is not shared. */
     for (uint32_t i = 0; i + 1 < PIECES; i++)
-        assert_int_equal(
-            shared_objects_add(&objects, 1, i, LARGE, true, dup(first[PIECES - 2 - i])), 0);
+        assert_int_equal(shared_objects_add(&objects, 1, i, &imported, dup(first[PIECES - 2 - i])),
+                         0);
     shared_objects_find(&objects);
     assert_int_equal(objects.unmatched, 1);
     for (uint32_t i = 0; i + 1 < PIECES; i++) {
