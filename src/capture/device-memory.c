@@ -60,6 +60,9 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
     struct capture_device_memory *memory = &capture->device_memory;
     size_t count = count_processes_on_path(&capture->gpus.group, DEVICE_PATH_DIRECT);
     CLEANUP(free_ptr) uint64_t *buffer_sizes = choose_buffer_sizes(capture);
+    const struct device_save_options options = {.gpus = capture->gpus.uuids,
+                                                .gpu_count = capture->gpus.uuid_count,
+                                                .buffer_sizes = buffer_sizes};
     struct bulk_writer *bulk;
     int r = check_stored(&capture->gpus.group, error);
 
@@ -75,8 +78,7 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
         return r;
     /* Creating a CUDA context takes long, so the process that copies starts before anything is
      * stopped. */
-    r = device_save_prepare(bulk, capture->gpus.uuids, capture->gpus.uuid_count, buffer_sizes,
-                            &memory->save, error);
+    r = device_save_prepare(bulk, &options, &memory->save, error);
     /* A source that continues is only frozen for a short time, so this also waits until that
      * process is ready. */
     return r < 0 || !capture->request->leave_running ? r

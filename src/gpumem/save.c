@@ -48,7 +48,8 @@ struct device_save {
     struct stasis_cu_uuid gpu_uuids[VAULT_GPUS];
     size_t gpu_count;
     const uint64_t *buffer_sizes; /* for each of them, valid in the leaf only; NULL: none */
-    int near, far;                /* sockets: vaults go to the leaf */
+    uint64_t room;
+    int near, far; /* sockets: vaults go to the leaf */
     struct helper *helper;
     struct saved_process processes[DEVICE_SAVE_PROCESSES];
     size_t count;
@@ -243,6 +244,23 @@ static int find_zeros(struct device_save *save, struct error *error)
     return r;
 }
 
+static int check_room_for_data(const struct device_save *save, struct error *error)
+{
+    CLEANUP(free_ptr) char *data_text = NULL, *room_text = NULL;
+    uint64_t data = 0;
+
+    for (size_t i = 0; save->room > 0 && i < save->object_count; i++) {
+        for (size_t piece = 0; piece < save->sizes[i] / PIECE; piece++)
+            data += device_piece_has_data(&save->objects[i], piece) ? PIECE : 0;
+    }
+    if (data <= save->room)
+        return 0;
+    data_text = text_bytes(data);
+    room_text = text_bytes(save->room);
+    return error_set(error, "disk-full", 0, "%s of GPU memory have data, and there is room for %s",
+                     data_text, room_text);
+}
+
 /* Receives the sources: their ids, and the vaults in the same order. */
 static int receive_processes(struct device_save *save, struct error *error)
 {
@@ -315,6 +333,8 @@ static int save_memory(void *context, const struct progress *progress, struct er
     if (r >= 0)
         r = find_zeros(save, error);
     if (r >= 0)
+        r = check_room_for_data(save, error);
+    if (r >= 0)
         r = device_buffer_fill(&save->buffer, save->objects, save->sizes, save->object_count,
                                error);
     if (r < 0)
@@ -342,8 +362,7 @@ unsigned device_save_threads(void)
     return threads > 2 * PROCESSORS_LEFT ? threads - PROCESSORS_LEFT : threads;
 }
 
-int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *gpus,
-                        size_t gpu_count, const uint64_t *buffer_sizes,
+int device_save_prepare(struct bulk_writer *bulk, const struct device_save_options *options,
                         struct device_save **ret_save, struct error *error)
 {
     CLEANUP(free_device_save) struct device_save *save = allocate(sizeof *save);
@@ -351,13 +370,14 @@ int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *g
 
     save->near = save->far = -1;
     save->bulk = bulk;
-    save->buffer_sizes = buffer_sizes;
+    save->buffer_sizes = options->buffer_sizes;
+    save->room = options->room;
     save->threads = device_save_threads();
     save->shared_objects = helper_memory(sizeof *save->shared_objects);
     if (!save->shared_objects)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for the GPU worker");
-    for (; save->gpu_count < gpu_count && save->gpu_count < VAULT_GPUS; save->gpu_count++)
-        save->gpu_uuids[save->gpu_count] = gpus[save->gpu_count];
+    for (; save->gpu_count < options->gpu_count && save->gpu_count < VAULT_GPUS; save->gpu_count++)
+        save->gpu_uuids[save->gpu_count] = options->gpus[save->gpu_count];
     r = ipc_pair(&save->near, &save->far);
     if (r < 0)
         return error_set(error, "system", r, "Can't create a socket for the GPU worker");

@@ -28,10 +28,16 @@ struct device_source {
 /* The number of threads that the leaf has. Each writes to a shard of its own. */
 unsigned device_save_threads(void);
 
-/* Starts the leaf. `bulk` has to exist until the save is freed. `gpus`: the GPUs that will be
- * needed. `buffer_sizes`: the bytes that it allocates on each (gpumem/buffer.h), or NULL. */
-int device_save_prepare(struct bulk_writer *bulk, const struct stasis_cu_uuid *gpus,
-                        size_t gpu_count, const uint64_t *buffer_sizes,
+struct device_save_options {
+    const struct stasis_cu_uuid *gpus; /* the GPUs that will be needed */
+    size_t gpu_count;
+    const uint64_t *buffer_sizes; /* bytes to allocate on each (gpumem/buffer.h), or NULL */
+    /* With more bytes than this that are not zero, nothing is copied: "disk-full". 0: no limit. */
+    uint64_t room;
+};
+
+/* Starts the leaf. `bulk` has to exist until the save is freed. */
+int device_save_prepare(struct bulk_writer *bulk, const struct device_save_options *options,
                         struct device_save **ret_save, struct error *error);
 
 /* Waits until the leaf is ready, so that its preparations don't prolong the time for which the

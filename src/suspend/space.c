@@ -15,46 +15,34 @@
 #include "proc/maps.h"
 #include "records/suspensions.h"
 
-static int set_space_error(uint64_t needed, uint64_t available, const char *where,
-                           struct error *error)
+int suspend_find_room(const char *directory, uint64_t staged, uint64_t *ret_room,
+                      struct error *error)
 {
-    CLEANUP(free_ptr) char *needed_text = text_bytes(needed);
-    CLEANUP(free_ptr) char *available_text = text_bytes(available);
-
-    return error_set(error, "suspend-space", 0, "%s are needed in %s, which has %s", needed_text,
-                     where, available_text);
-}
-
-/* The size limit of a tmpfs may exceed the free memory, so its files also count as memory. */
-static int check_free_space(const char *directory, uint64_t files, uint64_t staged,
-                            struct error *error)
-{
-    uint64_t memory = memory_available(), free_space;
+    uint64_t memory = memory_available(), room;
+    CLEANUP(free_ptr) char *needed_text = text_bytes(staged), *memory_text = text_bytes(memory);
     struct statfs fs;
 
     if (statfs(directory, &fs) < 0)
         return error_set(error, "system", errno, "Can't get the free space of %s", directory);
-    free_space = (uint64_t)fs.f_bavail * (uint64_t)fs.f_bsize;
-    if (files > free_space)
-        return set_space_error(files, free_space, directory, error);
-    if (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC)
-        staged += files;
-    return staged > memory ? set_space_error(staged, memory, "host memory", error) : 0;
+    if (staged > memory)
+        return error_set(error, "suspend-space", 0, "%s are needed in host memory, which has %s",
+                         needed_text, memory_text);
+    room = (uint64_t)fs.f_bavail * (uint64_t)fs.f_bsize;
+    /* The size limit of a tmpfs may exceed the free memory, and its files are in that memory. */
+    if ((fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC) && room > memory - staged)
+        room = memory - staged;
+    *ret_room = room > 0 ? room : 1;
+    return 0;
 }
 
-int suspend_find_space(const char *directory, uint64_t files, uint64_t staged, char **ret_path,
-                       struct error *error)
+int suspend_choose_directory(const char *directory, char **ret_path, struct error *error)
 {
     /* The path is recorded for `resume`, which may run in another working directory. */
     CLEANUP(free_ptr) char *whole = realpath(directory, NULL);
     uint64_t random;
-    int r;
 
     if (!whole)
         return error_set(error, "system", errno, "Can't open %s", directory);
-    r = check_free_space(whole, files, staged, error);
-    if (r < 0 || files == 0)
-        return r;
     /* Other users may write to the directory, and could take a predictable name first. */
     if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random)
         return error_set(error, "system", errno, "Can't get random bytes");

@@ -101,12 +101,17 @@ static int write_suspension_draft(const struct suspend *suspend, json_t *process
 
 static int prepare_suspend(struct suspend *suspend, struct error *error)
 {
-    const char *directory = suspend->request->directory;
-    uint64_t all = suspend->gpus.memory; /* includes what the driver keeps for itself */
+    const char *directory =
+        suspend->request->directory ? suspend->request->directory : SUSPEND_DIRECTORY_DEFAULT;
+    struct device_save_options options = {.gpus = suspend->gpus.uuids,
+                                          .gpu_count = suspend->gpus.uuid_count};
+    /* Servers reserve much more memory than they use, and zeros need no room. So only the process
+     * that copies can tell whether the files fit. The driver keeps the rest of the memory. */
     int r =
-        suspend_find_space(directory ? directory : SUSPEND_DIRECTORY_DEFAULT, suspend->bytes,
-                           all > suspend->bytes ? all - suspend->bytes : 0, &suspend->files, error);
+        suspend_find_room(directory, suspend->gpus.memory - suspend->bytes, &options.room, error);
 
+    if (r == 0 && suspend->bytes > 0)
+        r = suspend_choose_directory(directory, &suspend->files, error);
     if (r == 0)
         r = write_suspension_draft(suspend, json_array(), error);
     if (r == 0 && suspend->files)
@@ -118,8 +123,7 @@ static int prepare_suspend(struct suspend *suspend, struct error *error)
     /* Creating a CUDA context takes long, so the process that copies starts, and becomes ready,
      * before the workload is locked. */
     if (r == 0 && suspend->bytes > 0)
-        r = device_save_prepare(suspend->bulk, suspend->gpus.uuids, suspend->gpus.uuid_count, NULL,
-                                &suspend->save, error);
+        r = device_save_prepare(suspend->bulk, &options, &suspend->save, error);
     return r < 0 || !suspend->save ? r : device_save_await_ready(suspend->save, error);
 }
 
@@ -158,6 +162,10 @@ static int finish_device_copy(struct suspend *suspend, struct error *error)
         return 0;
     phases_next(&suspend->phases, "device memory");
     r = device_save_finish(suspend->save, &progress, error);
+    if (r < 0 && error_is(error, "disk-full")) {
+        error->code = "suspend-space";
+        return error_wrap(error, r, "Can't write to %s", suspend->files);
+    }
     /* The other processes would continue with the old memory, and these with a copy. */
     if (r == 0 && device_save_unmatched(suspend->save) > 0)
         return error_set(error, "gpu-memory-shared", 0,

@@ -252,6 +252,19 @@ def test_needs_room(setup, subject):
     subject.verify()
 
 
+@pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "closed")
+def test_zeros_need_no_room(subject):
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4m", "small", subject.files], check=True)
+    try:
+        subject.suspend()
+        subject.resume()
+        subject.verify()  # fills its 8 MiB
+        subject.expect_refused("suspend-space", "suspend", subject.name, "--to", subject.files, status=3)
+        subject.verify()
+    finally:
+        subprocess.run(["umount", subject.files], check=True)
+
+
 def test_stays_suspended_without_room_on_the_gpu(setup, subject):
     setup.machine(GPU, f"{USE} {subject.pid} 600")
     subject.suspend()
