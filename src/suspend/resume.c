@@ -245,6 +245,10 @@ static int resume_tree(struct resume *resume, struct error *error)
     if (r < 0) {
         /* The record still exists, so this returns the processes to their suspended state. */
         (void)cuda_group_abort(&resume->group, NULL);
+        /* The files are read like those of a snapshot, but the advice for these does not apply. */
+        if (error && (error_is(error, "snapshot-damaged") || error_is(error, "snapshot-read") ||
+                      error_is(error, "snapshot-extents")))
+            error->code = "suspension-damaged";
         return r;
     }
     r = resume_processes(resume, error);

@@ -162,7 +162,7 @@ static int finish_device_copy(struct suspend *suspend, struct error *error)
         return 0;
     phases_next(&suspend->phases, "device memory");
     r = device_save_finish(suspend->save, &progress, error);
-    if (r < 0 && error_is(error, "disk-full")) {
+    if (r < 0 && error && error_is(error, "disk-full")) {
         error->code = "suspend-space";
         return error_wrap(error, r, "Can't write to %s", suspend->files);
     }

@@ -265,6 +265,17 @@ def test_zeros_need_no_room(subject):
         subprocess.run(["umount", subject.files], check=True)
 
 
+def test_stays_suspended_with_damaged_files(subject):
+    subject.suspend()
+    shard = max(subject.files.glob("*/bulk/[0-9]*"), key=lambda path: path.stat().st_size)
+    contents = shard.read_bytes()
+    shard.write_bytes(bytes([contents[0] ^ 1]) + contents[1:])
+    subject.expect_refused("suspension-damaged", "resume", subject.name)
+    shard.write_bytes(contents)
+    subject.resume()
+    subject.verify()
+
+
 def test_stays_suspended_without_room_on_the_gpu(setup, subject):
     setup.machine(GPU, f"{USE} {subject.pid} 600")
     subject.suspend()
