@@ -7,6 +7,9 @@
 #include "cuda/gpu.h"
 #include "gpumem/zeros.h"
 
+/* Stays free beside the buffer, for the streams and page tables of the copy. */
+enum { HEADROOM = 100 << 20 };
+
 static int report_no_room(const struct gpu *gpu, uint64_t size, struct error *error)
 {
     CLEANUP(free_ptr) char *bytes = text_bytes(size);
@@ -19,6 +22,7 @@ static int report_no_room(const struct gpu *gpu, uint64_t size, struct error *er
 int device_buffer_add(struct device_buffer *buffer, size_t gpu, uint64_t size, struct error *error)
 {
     const struct gpus *gpus = buffer->gpus;
+    stasis_cu_pointer headroom;
     stasis_cu_result result;
 
     if (size == 0)
@@ -27,6 +31,10 @@ int device_buffer_add(struct device_buffer *buffer, size_t gpu, uint64_t size, s
     result = gpus->functions.ctx_set_current(gpus->list[gpu].context);
     if (result == STASIS_CU_SUCCESS)
         result = gpus->functions.mem_alloc(&buffer->pointers[gpu], size);
+    if (result == STASIS_CU_SUCCESS)
+        result = gpus->functions.mem_alloc(&headroom, HEADROOM);
+    if (result == STASIS_CU_SUCCESS)
+        result = gpus->functions.mem_free(headroom);
     if (result == STASIS_CU_ERROR_OUT_OF_MEMORY)
         return report_no_room(&gpus->list[gpu], size, error);
     if (result != STASIS_CU_SUCCESS)

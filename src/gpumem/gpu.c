@@ -21,6 +21,7 @@ static const struct {
     {"cuCtxSetCurrent", FIELD(ctx_set_current)},
     {"cuDeviceGetAttribute", FIELD(device_get_attribute)},
     {"cuMemAlloc_v2", FIELD(mem_alloc)},
+    {"cuMemFree_v2", FIELD(mem_free)},
     {"cuMemAddressReserve", FIELD(mem_address_reserve)},
     {"cuMemCreate", FIELD(mem_create)},
     {"cuMemRelease", FIELD(mem_release)},

@@ -14,6 +14,7 @@ struct gpu_functions {
     stasis_cu_ctx_set_current *ctx_set_current;
     stasis_cu_device_get_attribute *device_get_attribute;
     stasis_cu_mem_alloc *mem_alloc;
+    stasis_cu_mem_free *mem_free;
     stasis_cu_mem_address_reserve *mem_address_reserve;
     stasis_cu_mem_create *mem_create;
     stasis_cu_mem_release *mem_release;
