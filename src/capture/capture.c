@@ -109,11 +109,12 @@ static int check_source(struct capture *capture, struct error *error)
 
 static int seal_snapshot(struct capture *capture, struct error *error)
 {
+    const struct progress progress = phases_progress(capture->request->reporter);
     int r;
 
     phases_next(&capture->phases, "checksums");
     r = fault_point("capture-seal", error);
-    return r < 0 ? r : snapshot_writer_seal(capture->snapshot.writer, 0, NULL, error);
+    return r < 0 ? r : snapshot_writer_seal(capture->snapshot.writer, 0, &progress, error);
 }
 
 /* Publishes the snapshot. From here on it exists, even if this process is killed. */

@@ -32,7 +32,12 @@ enum {
 
 struct growing_shard {
     int fd;
-    off_t submitted;
+    off_t size, submitted;
+};
+
+/* The message of the process while its owner waits. */
+struct writeback_report {
+    uint64_t written, total;
 };
 
 static bool open_growing_shard(int directory, size_t number, struct growing_shard *shard)
@@ -65,13 +70,18 @@ static int64_t count_queued_bytes(const struct growing_shard *shards, size_t cou
     return bytes;
 }
 
-static bool submit_next_step(struct growing_shard *shard)
+static void measure_shard(struct growing_shard *shard)
 {
     struct statx status;
 
     /* For fstat(2), NFS would write all data first. */
-    if (statx(shard->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &status) < 0 ||
-        (off_t)status.stx_size < shard->submitted + STEP)
+    if (statx(shard->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &status) == 0)
+        shard->size = (off_t)status.stx_size;
+}
+
+static bool submit_next_step(struct growing_shard *shard)
+{
+    if (shard->size < shard->submitted + STEP)
         return false;
     (void)sync_file_range(shard->fd, shard->submitted, STEP, SYNC_FILE_RANGE_WRITE);
     shard->submitted += STEP;
@@ -90,6 +100,7 @@ static int run_writeback(int socket, void *context)
     fd_close_others(0, (const int[]){socket, directory}, 2);
     for (unsigned starved = 0;;) {
         bool complete = fd_wait(socket, POLLIN, 0) != -ETIMEDOUT;
+        struct writeback_report report = {0};
         int64_t queued;
 
         while (count < MANIFEST_SHARDS_MAXIMUM &&
@@ -101,11 +112,17 @@ static int run_writeback(int socket, void *context)
         if (queued < 0 || starved == STARVED_MAXIMUM)
             return 0;
         for (size_t i = 0; i < count; i++) {
+            measure_shard(&shards[i]);
             while (queued < QUEUED_MAXIMUM && submit_next_step(&shards[i]))
                 queued += STEP;
+            report.written += (uint64_t)shards[i].submitted;
+            report.total += (uint64_t)shards[i].size;
         }
         if (complete && queued < QUEUED_MAXIMUM)
             return 0;
+        report.written -= report.written > (uint64_t)queued ? (uint64_t)queued : report.written;
+        if (complete)
+            (void)ipc_send_at_once(socket, &report, sizeof report, NULL, 0);
         clock_sleep_msec(PAUSE_MSEC);
     }
 }
@@ -122,15 +139,29 @@ struct leaf writeback_start(int directory)
     return leaf;
 }
 
-int writeback_finish(struct leaf *leaf, struct error *error)
+int writeback_finish(struct leaf *leaf, const struct progress *progress, struct error *error)
 {
     bool runs = leaf->pid > 0 && ipc_send(leaf->socket, "", 1, NULL, 0) == 0;
+    struct writeback_report first = {0}, last = {0}, report;
     int r = 0;
 
-    while (runs && r == 0 && fd_wait(leaf->socket, POLLIN, INTERRUPT_CHECK_MSEC) == -ETIMEDOUT) {
-        (void)kill(leaf->pid, SIGCONT); /* it may have been stopped by a signal */
+    while (runs && r == 0) {
+        ssize_t n =
+            ipc_receive(leaf->socket, &report, sizeof report, NULL, 0, INTERRUPT_CHECK_MSEC);
+
+        if (n == sizeof report && report.written >= last.written) {
+            /* What was written during the copy would distort the rate. */
+            first = first.total ? first : report;
+            last = report;
+            progress_update(progress, last.written - first.written, last.total - first.written);
+        } else if (n == -EAGAIN) {
+            (void)kill(leaf->pid, SIGCONT); /* it may have been stopped by a signal */
+        }
+        runs = n > 0 || n == -EAGAIN;
         r = interrupt_check(error);
     }
+    if (r == 0 && last.total > 0)
+        progress_update(progress, last.total - first.written, last.total - first.written);
     leaf_abandon(leaf);
     return r;
 }

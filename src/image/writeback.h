@@ -8,11 +8,13 @@
 #pragma once
 
 #include "basic/leaf.h"
+#include "copy/progress.h"
 
 /* Follows the shards beneath the directory of a new snapshot until leaf_abandon(). Does nothing on
  * a tmpfs, or without cachestat(2) of Linux 6.5. Errors of the disk are left to fsync(2). */
 struct leaf writeback_start(int directory);
 
 /* Waits until little is left for fsync(2), which can't be interrupted, and ends the process.
- * Errors: those of interrupt_check(). */
-int writeback_finish(struct leaf *leaf, struct error *error);
+ * Reports how many bytes are on the disk meanwhile. Errors: those of
+ * interrupt_check(). */
+int writeback_finish(struct leaf *leaf, const struct progress *progress, struct error *error);

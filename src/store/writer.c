@@ -139,7 +139,7 @@ int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
     int r = writer->bulk ? bulk_writer_finish(writer->bulk, error) : 0;
 
     if (r == 0)
-        r = writeback_finish(&writer->writeback, error);
+        r = writeback_finish(&writer->writeback, progress, error);
     if (r < 0)
         return r;
     writer->threads = threads;
@@ -147,7 +147,9 @@ int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
         seal_ahead_finish(writer->ahead);
     writer->seal.bulk = writer->bulk;
     writer->seal.ahead = writer->ahead;
-    return seal_update(&writer->seal, writer->directory, threads, progress, error);
+    /* Bulk data has its checksums. The few other bytes would not show what takes the time. */
+    return seal_update(&writer->seal, writer->directory, threads, writer->bulk ? NULL : progress,
+                       error);
 }
 
 static json_t *checksum_json(void)
