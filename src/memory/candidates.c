@@ -29,6 +29,17 @@ static bool has_shadow_stack(int directory)
            strstr(features, "shstk") < features + strcspn(features + 1, "\n");
 }
 
+/* Whether a process may share pages with processes outside the tree. */
+static bool may_share_pages(int directory)
+{
+    CLEANUP(process_done) struct process process = PROCESS_INIT;
+    CLEANUP(free_ptr) char *merged = NULL;
+
+    /* The second file exists from Linux 5.19 on. */
+    return process_read_at(directory, &process, NULL) < 0 || process.forked ||
+           (file_read(directory, "ksm_merging_pages", 64, &merged, NULL) == 0 && merged[0] != '0');
+}
+
 /* CRIU injects code into a process while it saves it, and borrows executable memory for that. So
  * executable mappings stay with CRIU. */
 static bool is_bulk(const struct mapping *mapping)
@@ -54,13 +65,14 @@ static int find_process_candidates(const struct memory_process *processes, size_
     CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
     CLEANUP(close_fd) int directory = -1;
     int r = process_open(processes[index].pid, &directory, error);
-    bool shadow_stack;
+    bool shadow_stack, shared;
 
     if (r == 0)
         r = mapping_table_read_at(directory, &table, error);
     if (r < 0)
         return r;
     shadow_stack = has_shadow_stack(directory);
+    shared = may_share_pages(directory);
     for (size_t i = 0; i < table.count; i++) {
         const struct mapping *mapping = &table.mappings[i];
 
@@ -74,7 +86,8 @@ static int find_process_candidates(const struct memory_process *processes, size_
         candidates->list[candidates->count++] = (struct candidate){.process = index,
                                                                    .start = mapping->start,
                                                                    .end = mapping->end,
-                                                                   .writable = mapping->writable};
+                                                                   .writable = mapping->writable,
+                                                                   .shared = shared};
     }
     return 0;
 }

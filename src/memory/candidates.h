@@ -17,7 +17,8 @@ struct candidate {
     size_t process; /* index into the array of processes */
     uint64_t start, end;
     bool writable;
-    /* It overlaps a mapping of another process: they may share pages since a fork(2). */
+    /* Other processes may have some of its pages, too: since a fork(2), or because the kernel has
+     * merged equal ones. Reading these like its own would end that (memory/save.c). */
     bool shared;
 };
 

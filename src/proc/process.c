@@ -68,6 +68,7 @@ static int parse_stat_fields(char *cursor, struct process *process)
     process->sid = (pid_t)values[2];
     process->terminal = (unsigned)values[3];
     process->kernel_thread = values[5] & 0x00200000; /* PF_KTHREAD */
+    process->forked = values[5] & 0x40;              /* PF_FORKNOEXEC */
     process->threads = (unsigned)values[16];
     process->start_time = values[18];
     return 0;

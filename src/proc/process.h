@@ -27,6 +27,7 @@ struct process {
     uint64_t start_time;                  /* clock ticks since boot */
     char state;                           /* R S D T t Z X I P */
     bool kernel_thread;
+    bool forked; /* it has not executed a program since its fork(2) */
     unsigned threads;
     unsigned terminal; /* encoded device number of the controlling terminal (tty_nr); 0: none */
     uid_t uid;         /* effective */

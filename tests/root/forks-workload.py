@@ -42,7 +42,7 @@ def observe():
             if not words[0].endswith(":"):
                 start, end = (int(word, 16) - ADDRESS for word in words[0].split("-"))
             elif words[0] == "VmFlags:" and 0 <= start < SIZE:
-                flags = sorted({"rd", "wr", "ex", "nr", "lo", "dc", "nh"}.intersection(words))
+                flags = sorted({"rd", "wr", "ex", "nr", "lo", "dc", "nh", "mg"}.intersection(words))
                 seen.append((start, min(end, SIZE), flags,
                              "rd" in flags and zlib.crc32(memory[start:end])))
     for ask, answer in children:
@@ -150,6 +150,13 @@ def locked():
     unchanged()
     call(libc.mprotect, 0, SIZE, mmap.PROT_READ)
     call(libc.mlock, 0, 2 * MIB)
+
+
+def merged():
+    """No fork: the kernel may merge the equal pages of the second half."""
+    allocate()
+    memory[SIZE // 2:] = os.urandom(PAGE) * (SIZE // 2 // PAGE)
+    call(libc.madvise, 0, SIZE, mmap.MADV_MERGEABLE)
 
 
 def large_file():

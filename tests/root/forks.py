@@ -2,13 +2,14 @@
 """Pages that processes share since a fork are stored once, stay shared in the source, and are shared
 again after a restore."""
 import json
+import os
 import pathlib
 import struct
 
 import pytest
 from scripts import Case
 
-from harness import contains, equal, expect
+from harness import Skip, contains, equal, expect, wait_until
 from harness.plugin import needs_root
 
 WORKLOAD = pathlib.Path(__file__).resolve().parent / "forks-workload.py"
@@ -60,6 +61,23 @@ def test_shared_pages(kind, sets, copied):
             workload = case.product.restore("w")
             workload.expect(answer)
             expect_at_most(workload, most, "after the restore")
+
+
+def test_merged_pages():
+    run, most = pathlib.Path("/sys/kernel/mm/ksm/run"), SIZE // 2 + MIB
+    if not os.access(run, os.W_OK) or not os.path.exists("/proc/self/ksm_merging_pages"):
+        raise Skip("this kernel can't merge pages, or does not report it")
+    with Case(WORKLOAD, "merged") as case:
+        workload, before = case.start(), run.read_text()
+        run.write_text("1")
+        try:
+            wait_until(lambda: physical_bytes(workload) <= most, "merged pages")
+        finally:
+            run.write_text(before)
+        case.product.checkpoint("w", "--leave-running")
+        expect_at_most(workload, most, "in the source")
+        case.product.checkpoint("w")
+        case.product.restore("w").expect(1)
 
 
 def test_damage_stops_the_restore():

@@ -240,6 +240,20 @@ static void other_memory_is_not_selected(void **state)
     expect_selection(fill_code, 0);
 }
 
+/* The parent is not saved. */
+static void inherited_memory_is_not_selected(void **state)
+{
+    char *memory = map_memory(40 * MIB);
+    struct memory_process process = {.inner = 7};
+
+    (void)state;
+    fill(memory);
+    process.pid = start_child(NULL, NULL);
+    expect_bytes(count_selected, &process, (uintptr_t)memory, 0);
+    end_child(process.pid);
+    assert_int_equal(munmap(memory, 40 * MIB), 0);
+}
+
 /* UINT64_MAX: the two processes don't have exactly the pages that are stored. */
 static uint64_t count_forked(const struct memory_process *processes, uint64_t start)
 {
@@ -327,6 +341,7 @@ int main(void)
         cmocka_unit_test(large_memory_is_selected),
         cmocka_unit_test(small_memory_is_not_selected),
         cmocka_unit_test(other_memory_is_not_selected),
+        cmocka_unit_test(inherited_memory_is_not_selected),
         cmocka_unit_test(shared_pages_are_selected_once),
         cmocka_unit_test(hidden_memory_does_not_overlap),
         cmocka_unit_test(runs_intersect),
