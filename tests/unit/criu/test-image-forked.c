@@ -9,7 +9,6 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -24,7 +23,7 @@
 
 enum { PLAIN = MAP_PRIVATE | MAP_ANONYMOUS, HUGE = POOL_ALIGNMENT };
 
-static char path[32];
+static char *path;
 static int images;
 
 static void put_file(const char *name, const void *data, size_t size, int flags)
@@ -80,7 +79,7 @@ static void add_process(uint32_t id, uint64_t start, uint64_t end, uint32_t flag
 static int make_images(void **state)
 {
     (void)state;
-    strcpy(path, "/tmp/image-forked-XXXXXX");
+    path = text_copy("/tmp/image-forked-XXXXXX");
     images = open(mkdtemp(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     begin_image("pstree.img", MAGIC_TREE);
     add_process(1, 10, 15, PLAIN, PROT_READ | PROT_WRITE);
@@ -92,9 +91,11 @@ static int make_images(void **state)
 
 static int remove_images(void **state)
 {
+    CLEANUP(free_ptr) char *removed = STEAL_PTR(path);
+
     (void)state;
     close_fd(&images);
-    return directory_remove_all(AT_FDCWD, path);
+    return directory_remove_all(AT_FDCWD, removed);
 }
 
 static uint64_t read_offset(const char *name)
