@@ -177,8 +177,9 @@ static int plan_pool_process(struct pool_plan *plan, const struct forked_run *fi
     uint32_t file;
     int r = image_read_pages(plan->directory, first->process, &own, &file, error);
 
-    if (r == 0)
-        r = image_read_memory(plan->directory, name, &memory, error);
+    if (r < 0)
+        return r;
+    r = image_read_memory(plan->directory, name, &memory, error);
     if (r < 0)
         return r;
     r = plan_pool_mappings(plan, memory, &(struct remaining_runs){first, end, own, 0}, error);

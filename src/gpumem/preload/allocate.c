@@ -254,7 +254,8 @@ void allocate_end_context(stasis_cu_context context)
         first[i].context = NULL;
         /* What the program has mapped itself stays, as with the driver. */
         if (first[i].requested > 0) {
-            first[i].freed = some_freed = true;
+            first[i].freed = true;
+            some_freed = true;
             first[i].opened = 0;
         }
     }
@@ -357,7 +358,8 @@ static stasis_cu_result free_in_order(stasis_cu_pointer pointer, stasis_cu_strea
     memory_lock();
     mapping = find_allocation(pointer);
     if (mapping) {
-        mapping->freed = some_freed = true;
+        mapping->freed = true;
+        some_freed = true;
         mapping->unused = event;
         mapping->unused_context = context;
     }
