@@ -59,7 +59,7 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
         return 0;
     r = criu_session_reach(session, CRIU_STOP_PREPARED, NULL, error);
     if (r == 0)
-        r = fork_pool_find(restore->images, &load.pool_address, error);
+        r = fork_pool_find(restore->logs, &load.pool_address, error);
     if (r == 0)
         r = process_read(criu_session_pid(session), &criu, error);
     /* If CRIU still runs, no other process has had its id. */
@@ -86,7 +86,7 @@ int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct err
     const struct progress progress = phases_progress(restore->options->reporter);
     int r;
 
-    r = fork_pool_check(&restore->fork_pool, restore->images, error);
+    r = fork_pool_check(&restore->fork_pool, restore->logs, error);
     if (r < 0 || !snapshot_contents(restore->snapshot)->bulk_index)
         return r;
     phases_next(&restore->phases, "memory");

@@ -268,18 +268,15 @@ static int mark_pool_mappings(void *context, uint32_t process, struct error *err
     return r;
 }
 
-static int write_pool_files(const struct pool_plan *plan, struct error *error)
+static int write_pool_steps(const struct pool_plan *plan, struct error *error)
 {
-    const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC;
-    CLEANUP(close_fd) int steps = openat(plan->directory, POOL_STEPS_FILE, flags, 0600);
     CLEANUP(close_fd)
-    int status = steps < 0 ? -1 : openat(plan->directory, POOL_STATUS_FILE, flags, 0600);
-    int r = status < 0
-                ? -errno
-                : file_write_all(status, &(struct pool_status){0}, sizeof(struct pool_status));
+    int steps =
+        openat(plan->directory, POOL_STEPS_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int r = steps < 0 ? -errno
+                      : file_write_all(steps, plan->pool.slots,
+                                       plan->pool.slot_count * sizeof *plan->steps);
 
-    if (r == 0)
-        r = file_write_all(steps, plan->pool.slots, plan->pool.slot_count * sizeof *plan->steps);
     if (r == 0)
         r = file_write_all(steps, plan->steps, plan->step_count * sizeof *plan->steps);
     return r < 0 ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r,
@@ -292,9 +289,8 @@ int criu_images_plan_fork_pool(int directory, struct fork_pool *ret_pool, struct
     CLEANUP(pool_plan_done) struct pool_plan plan = {.directory = directory};
     int r;
 
-    /* Only a restore writes these files. With its own, a snapshot could change CRIU's memory. */
+    /* Only a restore writes this file. With its own, a snapshot could change CRIU's memory. */
     (void)unlinkat(directory, POOL_STEPS_FILE, 0);
-    (void)unlinkat(directory, POOL_STATUS_FILE, 0);
     r = read_forked_runs(&plan, error);
     if (r < 0)
         return r;
@@ -315,7 +311,7 @@ int criu_images_plan_fork_pool(int directory, struct fork_pool *ret_pool, struct
           compare_mapping_starts);
     r = image_for_each_process(directory, mark_pool_mappings, &plan, error);
     if (r == 0)
-        r = write_pool_files(&plan, error);
+        r = write_pool_steps(&plan, error);
     if (r < 0)
         return r;
     *ret_pool = plan.pool;
@@ -324,18 +320,18 @@ int criu_images_plan_fork_pool(int directory, struct fork_pool *ret_pool, struct
 }
 
 /* Without a readable status, CRIU has done nothing. */
-static struct pool_status read_pool_status(int directory)
+static struct pool_status read_pool_status(int work)
 {
-    CLEANUP(close_fd) int fd = openat(directory, POOL_STATUS_FILE, O_RDONLY | O_CLOEXEC);
+    CLEANUP(close_fd) int fd = file_open_beneath(work, POOL_STATUS_FILE, O_RDONLY | O_NONBLOCK, 0);
     struct pool_status status;
 
     return pread(fd, &status, sizeof status, 0) == (ssize_t)sizeof status ? status
                                                                           : (struct pool_status){0};
 }
 
-int fork_pool_find(int directory, uint64_t *ret_address, struct error *error)
+int fork_pool_find(int work, uint64_t *ret_address, struct error *error)
 {
-    struct pool_status status = read_pool_status(directory);
+    struct pool_status status = read_pool_status(work);
 
     if (status.address == 0)
         return error_set(error, status.error ? "out-of-memory" : "criu-protocol",
@@ -345,10 +341,11 @@ int fork_pool_find(int directory, uint64_t *ret_address, struct error *error)
     return 0;
 }
 
-int fork_pool_check(const struct fork_pool *pool, int directory, struct error *error)
+int fork_pool_check(const struct fork_pool *pool, int work, struct error *error)
 {
-    uint32_t done = pool->mapping_count > 0 ? read_pool_status(directory).mappings : 0;
+    uint32_t done = pool->mapping_count > 0 ? read_pool_status(work).mappings : 0;
 
+    (void)unlinkat(work, POOL_STATUS_FILE, 0); /* the directory is for logs */
     if (done != pool->mapping_count)
         return error_set(error, "criu-protocol", EPROTO,
                          "CRIU has given only %" PRIu32 " of %zu mappings their shared pages", done,

@@ -19,11 +19,11 @@ struct fork_pool {
  * fork_pool_done(). "criu-images", "out-of-memory", "disk-full", "system". */
 int criu_images_plan_fork_pool(int directory, struct fork_pool *ret_pool, struct error *error);
 
-/* Reads where CRIU has mapped the pool. Call it at CRIU_STOP_PREPARED. "out-of-memory",
- * "criu-protocol". */
-int fork_pool_find(int directory, uint64_t *ret_address, struct error *error);
+/* Reads where CRIU has mapped the pool. Call it at CRIU_STOP_PREPARED. `work`: CRIU's work
+ * directory. "out-of-memory", "criu-protocol". */
+int fork_pool_find(int work, uint64_t *ret_address, struct error *error);
 
 /* Checks that all mappings have got their pages. Call it at CRIU_STOP_RESTORED. "criu-protocol". */
-int fork_pool_check(const struct fork_pool *pool, int directory, struct error *error);
+int fork_pool_check(const struct fork_pool *pool, int work, struct error *error);
 
 void fork_pool_done(struct fork_pool *pool);

@@ -59,7 +59,7 @@ static int map_fork_pool(void)
     return 0;
 }
 
-void fork_pool_begin(int images)
+void fork_pool_begin(int images, int work)
 {
     struct records steps = records_open(images, POOL_STEPS_FILE, sizeof(struct pool_step));
     int file;
@@ -68,7 +68,10 @@ void fork_pool_begin(int images)
         return;
     pool.steps = steps.data;
     pool.step_count = steps.count;
-    file = openat(images, POOL_STATUS_FILE, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+    file = openat(work, POOL_STATUS_FILE, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (file < 0 ||
+        write(file, &(struct pool_status){0}, sizeof *pool.status) != sizeof *pool.status)
+        _exit(INSIDE_FAILED);
     pool.status = mmap(NULL, sizeof *pool.status, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     if (pool.status == MAP_FAILED)
         _exit(INSIDE_FAILED);

@@ -21,8 +21,10 @@
 
 #include <stdint.h>
 
-/* Names of files among the images: a row of struct pool_step, and one struct pool_status. */
+/* Name of a file among the images: a row of struct pool_step. */
 #define POOL_STEPS_FILE "fork-pool-steps"
+/* Name of a file in CRIU's work directory, because the images may be read-only: struct pool_status.
+ */
 #define POOL_STATUS_FILE "fork-pool-status"
 
 enum { POOL_ALIGNMENT = 2 << 20 }; /* of the pool's address: the size of a huge page */
@@ -54,5 +56,5 @@ struct pool_status {
 };
 
 /* Maps the pool, if there are steps. Call it before CRIU works. `images`: the directory of the
- * images. */
-void fork_pool_begin(int images);
+ * images; `work`: the work directory. */
+void fork_pool_begin(int images, int work);

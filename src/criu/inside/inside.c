@@ -155,7 +155,7 @@ static void go_inside(void)
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);
     bulk_begin(CRIU_IMAGES_FD);
-    fork_pool_begin(CRIU_IMAGES_FD);
+    fork_pool_begin(CRIU_IMAGES_FD, CRIU_WORK_FD);
     if (getenv(INSIDE_SAVES_VARIABLE)) {
         pagemap_begin(CRIU_IMAGES_FD);
         losses_begin(CRIU_IMAGES_FD);
