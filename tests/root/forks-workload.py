@@ -82,6 +82,16 @@ def changed():
     fork(change)
 
 
+def scattered():
+    """The own pages of the child are in runs that are too short for anybody but CRIU."""
+    def change():
+        for at in range(0, SIZE, 8 * PAGE):
+            fill(at + PAGE, 7 * PAGE)
+
+    allocate()
+    fork(change, count=1)
+
+
 def parent_rewrote():
     unchanged()
     fill()

@@ -63,6 +63,19 @@ def test_shared_pages(kind, sets, copied):
             expect_at_most(workload, most, "after the restore")
 
 
+def test_own_pages_are_not_needed_twice():
+    def peak(workload):
+        status = pathlib.Path(f"/proc/{list(descendants(workload.pid))[-1]}/status").read_text()
+        return int(status.split("VmHWM:")[1].split()[0]) << 10
+
+    with Case(WORKLOAD, "scattered") as case:
+        most = peak(case.start()) + SIZE // 2
+        case.product.checkpoint("w")
+        workload = case.product.restore("w")
+        expect(peak(workload) < most, f"less than {most} bytes, seen {peak(workload)}")
+        workload.expect(1)
+
+
 def test_merged_pages():
     run, most = pathlib.Path("/sys/kernel/mm/ksm/run"), SIZE // 2 + MIB
     if not os.access(run, os.W_OK) or not os.path.exists("/proc/self/ksm_merging_pages"):

@@ -14,6 +14,8 @@
 #include "criu/inside/inside.h"
 #include "criu/inside/records.h"
 
+enum { MOVED_AT_ONCE = 2 << 20 };
+
 /* A mapping that CRIU has prepared at a temporary address. */
 struct prepared_mapping {
     uint64_t start; /* its address in the saved process */
@@ -136,15 +138,25 @@ EXPORTED void *mremap(void *old, size_t old_size, size_t size, int flags, ...)
     return (void *)r;
 }
 
-/* Copies the pages of the steps with one action. `steps` begins with that of their mapping. */
-static void copy_step_pages(const struct pool_step *steps, size_t count, enum pool_action action,
-                            char *to, const char *from)
+/* Copies the pages of the steps with one action. `steps` begins with that of their mapping. The
+ * originals are dropped on the way, or the process would need that memory twice. */
+static void move_step_pages(const struct pool_step *steps, size_t count, enum pool_action action,
+                            char *to, char *from)
 {
-    for (size_t i = 1; i < count; i++) {
-        uint64_t at = steps[i].start - steps->start;
+    size_t dropped = 0;
 
-        if (steps[i].action == action)
-            memcpy(to + at, from + at, steps[i].end - steps[i].start);
+    for (size_t i = 1; i < count; i++) {
+        size_t end = steps[i].end - steps->start, size;
+
+        for (size_t at = steps[i].start - steps->start; steps[i].action == action && at < end;
+             at += size) {
+            size = end - at < MOVED_AT_ONCE ? end - at : MOVED_AT_ONCE;
+            memcpy(to + at, from + at, size);
+            if (at + size < dropped + MOVED_AT_ONCE)
+                continue;
+            (void)madvise(from + dropped, at + size - dropped, MADV_DONTNEED);
+            dropped = at + size;
+        }
     }
 }
 
@@ -155,7 +167,7 @@ static int take_from_fork_pool(const struct pool_step *steps, size_t count, char
     size_t size = steps->end - steps->start, at = 0;
 
     if (steps->flags == 0) {
-        copy_step_pages(steps, count, POOL_KEEP, prepared, pooled);
+        move_step_pages(steps, count, POOL_KEEP, prepared, pooled);
         return 0;
     }
     for (size_t i = 1; i < count && steps[i].action == POOL_KEEP; i++) {
@@ -165,7 +177,7 @@ static int take_from_fork_pool(const struct pool_step *steps, size_t count, char
     }
     if (madvise(pooled + at, size - at, MADV_DONTNEED) < 0)
         return -1;
-    copy_step_pages(steps, count, POOL_ADD, pooled, prepared);
+    move_step_pages(steps, count, POOL_ADD, pooled, prepared);
     return syscall(SYS_mremap, pooled, size, size, MREMAP_MAYMOVE | MREMAP_FIXED, prepared) == -1
                ? -1
                : 0;

@@ -33,7 +33,7 @@ enum pool_action {
     POOL_SLOT,    /* maps a part of the pool; `process` is 0 */
     POOL_MAPPING, /* a mapping of the process; the next two actions belong to it, in this order */
     POOL_KEEP,    /* pages that it gets from the pool, in ascending order */
-    POOL_ADD,     /* pages that it gets from CRIU's images */
+    POOL_ADD,     /* pages that it gets from CRIU's images, in ascending order */
 };
 
 /* Steps are sorted by process. */
