@@ -429,14 +429,14 @@ def test_library_that_nobody_else_sees(setup, function):
 
 
 PLUGIN = """
-import _ctypes, ctypes, signal, sys
-cuda, getenv = ctypes.CDLL("libcuda.so.1"), ctypes.CDLL(None).getenv
+import ctypes, signal, sys
+cuda, getenv, libc_dlopen = ctypes.CDLL("libcuda.so.1"), ctypes.CDLL(None).getenv, ctypes.CDLL(None).dlopen
 getenv.restype = ctypes.c_char_p
 context, pointer = ctypes.c_void_p(), ctypes.c_uint64()
 assert not (cuda.cuInit(0) or cuda.cuDevicePrimaryCtxRetain(ctypes.byref(context), 0) or
             cuda.cuCtxSetCurrent(context) or cuda.cuMemAlloc_v2(ctypes.byref(pointer), 4 << 20))
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
-_ctypes.dlopen(sys.argv[1], 2)  # no dlsym(3) follows
+libc_dlopen(sys.argv[1].encode(), 1)  # RTLD_LAZY; no dlsym(3) follows
 print("ready", flush=True)
 signal.sigwait([signal.SIGUSR1])
 address = int(getenv(b"LOADED_FUNCTIONS"), 16)
@@ -478,6 +478,24 @@ def test_memory_is_free_after_waiting(setup):
     done = run_with(True, [sys.executable, "-c", FREED_IN_ORDER], FAKE_CUDA_CONFIG=str(setup.config),
                     LD_LIBRARY_PATH=program("FAKE_CUDA"))
     check(done == (0, "0 0 0 0 0 0\n" * 5, ""), str(done))
+
+
+SLOW_PLUGIN = """
+#include <stdio.h>
+#include <unistd.h>
+int cuStreamQuery(void *stream);
+__attribute__((constructor)) static void wait_in_constructor(void)
+{
+    puts("ready"), fflush(stdout), pause(), cuStreamQuery(0);
+}
+"""
+
+
+def test_checkpoint_while_a_plugin_is_loaded(setup):
+    path = setup.folder / "slow.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-Wl,-z,lazy", "-o", path, "-x", "c", "-", "-L", program("FAKE_CUDA"),
+                    "-l:libcuda.so.1"], input=SLOW_PLUGIN, text=True, check=True)
+    Program(setup, sys.executable, "-c", PLUGIN, path).save("--leave-running")
 
 
 def test_libraries_are_loaded_while_functions_are_looked_up(setup):

@@ -123,8 +123,9 @@ static bool is_driver_name(const char *name)
 
 /* Results of going through all loaded objects once. */
 struct round {
-    bool again;      /* functions have to be looked up, and then another round is needed */
-    bool unfinished; /* an object is still being loaded */
+    bool again;       /* functions have to be looked up, and then another round is needed */
+    bool unfinished;  /* an object is still being loaded */
+    bool may_look_up; /* a lookup waits for a thread that loads a library */
 };
 
 struct relocations {
@@ -240,7 +241,8 @@ static void *find_uncalled(const char *name, struct round *round)
         if (strcmp(uncalled[i].name, name) == 0)
             return uncalled[i].function;
     }
-    if (uncalled_count < GATE_STUBS && strlen(name) < sizeof uncalled[0].name) {
+    if (round->may_look_up && uncalled_count < GATE_STUBS &&
+        strlen(name) < sizeof uncalled[0].name) {
         memcpy(uncalled[uncalled_count++].name, name, strlen(name) + 1);
         round->again = true;
     }
@@ -304,7 +306,7 @@ static bool replace_in_all_objects(void)
     do {
         size_t known = uncalled_count;
 
-        round = (struct round){.again = false};
+        round = (struct round){.may_look_up = true};
         (void)dl_iterate_phdr(replace_in_object, &round);
         for (size_t i = known; i < uncalled_count; i++)
             uncalled[i].function = symbols_real_dlsym(library.handle, uncalled[i].name);
@@ -336,9 +338,17 @@ static void replace_in_new_objects(void)
 
 void symbols_catch_up(void)
 {
-    /* Before the driver is known, no memory is this library's. */
-    if (__atomic_load_n(&library.handle, __ATOMIC_ACQUIRE))
-        replace_in_new_objects();
+    static unsigned long long caught_up; /* like objects_seen, but lookups are still due */
+    struct round round = {.may_look_up = false};
+    unsigned long long count = 0;
+
+    (void)dl_iterate_phdr(count_objects, &count);
+    if (count == __atomic_load_n(&objects_seen, __ATOMIC_ACQUIRE) || count == caught_up ||
+        pthread_mutex_trylock(&symbols_mutex) != 0)
+        return;
+    (void)dl_iterate_phdr(replace_in_object, &round);
+    caught_up = round.unfinished ? 0 : count;
+    (void)pthread_mutex_unlock(&symbols_mutex);
 }
 
 /* A plugin may register its functions from its constructor, so that no dlsym(3) follows. */
@@ -346,8 +356,9 @@ static void *open_and_replace(const char *path, int flags)
 {
     void *handle = real_dlopen(path, flags);
 
-    if (handle) {
-        symbols_catch_up();
+    /* Before the driver is known, no memory is this library's. */
+    if (handle && __atomic_load_n(&library.handle, __ATOMIC_ACQUIRE)) {
+        replace_in_new_objects();
         (void)dlerror(); /* an error of that is none of the program's */
     }
     return handle;
@@ -360,26 +371,35 @@ symbols_dlopen *symbols_choose_dlopen(const char *path)
     return path && strchr(path, '/') && !strchr(path, '$') ? open_and_replace : real_dlopen;
 }
 
-/* Whether RTLD_NEXT finds a function of another library before the driver's. Libraries that replace
- * functions are loaded before the C library. */
-static bool is_replaced_after(const void *caller, const char *name)
+/* Looks for a function in an object, and in the libraries that it is linked with. */
+static void *find_in_object(const struct link_map *object, const char *name)
+{
+    void *handle = real_dlopen(object->l_name, RTLD_LAZY | RTLD_NOLOAD);
+    void *function = handle ? symbols_real_dlsym(handle, name) : NULL;
+
+    if (handle)
+        (void)dlclose(handle);
+    return function;
+}
+
+/* Whether RTLD_NEXT would give the driver's function to a caller. */
+static bool is_driver_next(const void *caller, const char *name)
 {
     struct link_map *object;
-    bool replaced = false;
     Dl_info info;
 
-    if (!dladdr1(caller, &info, (void **)&object, RTLD_DL_LINKMAP))
-        return true;
-    while (!replaced && (object = object->l_next) && !is_driver_path(object->l_name) &&
+    if (!dladdr1(caller, &info, (void **)&object, RTLD_DL_LINKMAP) ||
+        (!symbols_real_dlsym(RTLD_DEFAULT, name) && !find_in_object(object, name)))
+        return false;
+    /* Other libraries that replace functions are loaded before the C library. */
+    while ((object = object->l_next) && !is_driver_path(object->l_name) &&
            !strstr(object->l_name, "/libc.so")) {
-        void *handle = real_dlopen(object->l_name, RTLD_LAZY | RTLD_NOLOAD);
-        void *function = handle ? symbols_real_dlsym(handle, name) : NULL;
+        void *function = find_in_object(object, name);
 
-        replaced = function && !is_in_driver(function);
-        if (handle)
-            (void)dlclose(handle);
+        if (function && !is_in_driver(function))
+            return false;
     }
-    return replaced;
+    return true;
 }
 
 void *symbols_answer(void *handle, const char *name, const void *caller)
@@ -391,7 +411,7 @@ void *symbols_answer(void *handle, const char *name, const void *caller)
     if (!library.handle || !name || !is_driver_name(name))
         return NULL;
     /* RTLD_NEXT depends on the caller of dlsym(3), which would be this library here. */
-    if (handle == RTLD_NEXT && is_replaced_after(caller, name))
+    if (handle == RTLD_NEXT && !is_driver_next(caller, name))
         return NULL;
     function = symbols_real_dlsym(handle == RTLD_NEXT ? library.handle : handle, name);
     /* A library that was loaded with RTLD_LOCAL also finds functions of those that it is linked

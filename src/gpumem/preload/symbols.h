@@ -18,6 +18,6 @@ typedef void *symbols_dlopen(const char *path, int flags);
 /* The function that answers dlopen(3) for this path, for enter.S. */
 symbols_dlopen *symbols_choose_dlopen(const char *path);
 
-/* Replaces the driver's functions in libraries that were loaded since the last dlsym(3). It may
- * wait for a thread that loads a library, so the gate has to be open. */
+/* Replaces the driver's functions in libraries that were loaded since the last dlsym(3). It never
+ * waits for a constructor, so it misses functions that the dynamic linker has yet to resolve. */
 void symbols_catch_up(void);
