@@ -162,6 +162,13 @@ def locked():
     call(libc.mlock, 0, 2 * MIB)
 
 
+def locked_in_child():
+    """The mappings have the same range, so CRIU lets the child inherit that of its parent."""
+    allocate()
+    call(libc.mprotect, 2 * MIB, PAGE, 0)
+    fork(lambda: call(libc.mlock, 0, 2 * MIB), count=1)
+
+
 def merged():
     """No fork: the kernel may merge the equal pages of the second half."""
     allocate()

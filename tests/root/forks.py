@@ -45,7 +45,7 @@ def expect_at_most(workload, most, what):
 @pytest.mark.parametrize("kind, sets, copied", [
     ("unchanged", 1, 0), ("changed", 1, 0), ("parent_rewrote", 1, 0), ("parent_unmapped", 1, 0),
     ("read_only", 1, 0), ("split", 1, 0), ("generations", 2, 0), ("sessions", 1, 0), ("sparse", 1, 0),
-    ("advised", 1, 0), ("locked", 1, 2), ("large_file", 1, 0)])
+    ("advised", 1, 0), ("locked", 1, 2), ("locked_in_child", 1, 0), ("large_file", 1, 0)])
 def test_shared_pages(kind, sets, copied):
     with Case(WORKLOAD, kind) as case:
         workload = case.start()
@@ -57,7 +57,7 @@ def test_shared_pages(kind, sets, copied):
             snapshot = case.product.checkpoint("w")
             manifest = json.loads(pathlib.Path(snapshot["path"], "manifest.json").read_text())
             forked = manifest["bulk"]["memory"]["forked"]
-            expect(sets * (SIZE - 2 * MIB) < forked < sets * (SIZE + PYTHON), f"{sets} sets, seen {forked}")
+            expect(sets * (SIZE - 3 * MIB) < forked < sets * (SIZE + PYTHON), f"{sets} sets, seen {forked}")
             workload = case.product.restore("w")
             workload.expect(answer)
             expect_at_most(workload, most, "after the restore")

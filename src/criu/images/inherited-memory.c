@@ -23,6 +23,21 @@ static int protect_later(int directory, uint32_t process, const Criu__Mapping *m
     return criu_images_add_call(directory, &call, error);
 }
 
+/* The call fails if the process has given up the right to lock so much. It also fails for memory
+ * without access, but locks it. */
+static int lock_later(int directory, uint32_t process, const Criu__Mapping *mapping,
+                      struct error *error)
+{
+    const struct call_record call = {
+        .process = process,
+        .number = SYS_mlock,
+        .arguments = {(int64_t)mapping->start, (int64_t)(mapping->end - mapping->start)},
+        .data_at = CALL_NO_DATA,
+        .may_fail = 1};
+
+    return criu_images_add_call(directory, &call, error);
+}
+
 int image_fix_inherited_memory(int directory, uint32_t process, const Criu__Memory *memory,
                                json_t *seen, struct error *error)
 {
@@ -38,7 +53,9 @@ int image_fix_inherited_memory(int directory, uint32_t process, const Criu__Memo
         bool executable = mapping->protection & PROT_EXEC;
         bool affected = may_inherit && mapping->protection & PROT_WRITE;
 
-        if (!(mapping->flags & MAP_PRIVATE) || (!executable && !affected))
+        if (may_inherit && mapping->flags & MAP_PRIVATE && mapping->flags & MAP_LOCKED)
+            r = lock_later(directory, process, mapping, error);
+        if (r < 0 || !(mapping->flags & MAP_PRIVATE) || (!executable && !affected))
             continue;
         /* Only executable ranges are remembered, because they are few. */
         (void)snprintf(key, sizeof key, "%" PRIx64 "-%" PRIx64, mapping->start, mapping->end);

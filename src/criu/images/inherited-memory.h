@@ -2,8 +2,9 @@
 /*
  * CRIU 4.2 lets a child inherit a private mapping if its parent runs the same program and has a
  * mapping of the same range. If the child's mapping is writable, it keeps the permissions of the
- * parent's: the child can't run its code there, or its data are executable. So such mappings get
- * their permissions by deferred calls (criu/inside/calls.h). For the files of this folder.
+ * parent's: the child can't run its code there, or its data are executable. Nor is it locked
+ * (mlock(2)). So such mappings get their permissions and locks by deferred calls
+ * (criu/inside/calls.h). For the files of this folder.
  */
 #pragma once
 

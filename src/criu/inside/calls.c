@@ -43,6 +43,8 @@ static int make_call(struct tracee *tracee, const struct call_record *call, unsi
             return (int)r;
     }
     r = tracee_call(tracee, call->number, a[0], a[1], a[2], a[3]);
+    if (call->may_fail)
+        return 0;
     if (r < 0 && print_on_level)
         print_on_level(1, "Error (stasis): system call %d of process %u: %s\n", call->number,
                        call->process, strerror((int)-r));

@@ -15,8 +15,8 @@ struct call_record {
     uint32_t process; /* id in its own pid namespace */
     int32_t number;
     int64_t arguments[4];
-    int32_t data_at; /* index of the argument that is the address of `data`, or CALL_NO_DATA */
-    uint32_t unused;
+    int32_t data_at;   /* index of the argument that is the address of `data`, or CALL_NO_DATA */
+    uint32_t may_fail; /* 1: the process continues after an error */
     uint8_t data[CALL_DATA];
 };
 
@@ -29,5 +29,5 @@ void calls_begin(int images);
 bool calls_wait_for(uint32_t process);
 
 /* Makes the system calls of a process in its main thread, which is stopped. Returns 0 or the
- * negative errno of the first that fails. */
+ * negative errno of the first that fails and must not. */
 int calls_make(struct tracee *tracee, uint32_t process);
