@@ -215,11 +215,13 @@ int pagemap_read_common(int pagemap, int other, uint64_t start, uint64_t end,
 {
     CLEANUP(page_runs_done) struct page_runs contents = PAGE_RUNS_INIT;
     const int pagemaps[2] = {pagemap, other};
-    uint64_t zero = find_zero_frame();
+    static _Thread_local uint64_t zero; /* it never changes */
     int r = pagemap_read_runs(pagemap, start, end, false, &contents, error);
 
     if (r < 0)
         return r;
+    if (zero == 0)
+        zero = find_zero_frame();
     for (size_t i = 0; r == 0 && i < contents.count; i++)
         r = add_common_pages(pagemaps, &contents.runs[i], zero, runs);
     return r < 0 ? report_pagemap_error(r, error) : 0;
