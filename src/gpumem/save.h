@@ -63,8 +63,8 @@ int device_save_finish(struct device_save *save, const struct progress *progress
  * among the sources. */
 json_t *device_save_describe(const struct device_save *save, pid_t inner);
 
-/* The number of objects that a process may share with processes outside the sources.
- * Call it after device_save_finish(). */
+/* The number of objects that a process may share with processes outside the sources. Call it
+ * after device_save_finish(). */
 uint32_t device_save_unmatched(const struct device_save *save);
 
 /* Ends the leaf if it still works. NULL is allowed. */

@@ -29,7 +29,7 @@ enum extent_kind {
     EXTENT_DEVICE = 3,  /* device memory of a process: its id; an offset in the sequence of its
                            objects (gpumem/objects.h) */
     EXTENT_FILE = 4,    /* contents of a file: its number in the archives; an offset in it */
-    EXTENT_FORKED = 5, /* pages that are shared since a fork: the number of their set; an address */
+    EXTENT_FORKED = 5,  /* pages shared since a fork: the number of their set; an address */
     EXTENT_KINDS,
 };
 

@@ -23,8 +23,7 @@
 
 /* Name of a file among the images: a row of struct pool_step. */
 #define POOL_STEPS_FILE "fork-pool-steps"
-/* Name of a file in CRIU's work directory, because the images may be read-only: struct pool_status.
- */
+/* A struct pool_status in CRIU's work directory, because the images may be read-only. */
 #define POOL_STATUS_FILE "fork-pool-status"
 
 enum { POOL_ALIGNMENT = 2 << 20 }; /* of the pool's address: the size of a huge page */
