@@ -118,10 +118,10 @@ static void test_manifest(void **state)
 {
     CLEANUP(free_snapshot) struct snapshot *snapshot = open_snapshot(*state);
     const json_t *manifest = snapshot_manifest(snapshot);
-    json_t *expected =
-        json_pack("{s:s, s:[ss], s:i, s:{s:i, s:i, s:i, s:i}, s:i, s:i}", "index", "bulk/index",
-                  "shards", "bulk/0", "bulk/1", "extents", 5, "memory", "process", 28672, "shared",
-                  0, "device", 1048576, "file", 8192, "zero", 12288, "saved_by_compression", 0);
+    json_t *expected = json_pack("{s:s, s:[ss], s:i, s:{s:i, s:i, s:i, s:i, s:i}, s:i, s:i}",
+                                 "index", "bulk/index", "shards", "bulk/0", "bulk/1", "extents", 5,
+                                 "memory", "process", 28672, "shared", 0, "device", 1048576, "file",
+                                 8192, "forked", 0, "zero", 12288, "saved_by_compression", 0);
 
     assert_int_equal(json_integer_value(json_object_get(manifest, "format")), 2);
     assert_true(json_equal(json_object_get(manifest, "bulk"), expected));
