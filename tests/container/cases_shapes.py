@@ -111,6 +111,11 @@ def test_user(case):
         equal(os.stat(f"/proc/{copy.pid}").st_uid, 1000, "the owner")
 
 
+def test_forks_in_user_namespace(case):
+    there_and_back(case, usual(case), "distroless", workload("forked-memory"), workload("heap-stack"),
+                   userns=True)
+
+
 def test_terminal(case):
     runtime = usual(case)
     counter(case, runtime, terminal=True)
@@ -546,6 +551,7 @@ def cases(kinds):
     yield "different personalities", test_personalities
     yield "what is watched in the image", test_watch
     yield "a user that is not root", test_user
+    yield "forked memory in a user namespace", test_forks_in_user_namespace
     yield "terminal, and a target without", test_terminal
     yield "terminal, in a user namespace", lambda case: counter(
         case, usual(case), terminal=True, userns=True, user="1000:1000")

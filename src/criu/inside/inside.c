@@ -155,7 +155,6 @@ static void go_inside(void)
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);
     bulk_begin(CRIU_IMAGES_FD);
-    fork_pool_begin(CRIU_IMAGES_FD, CRIU_WORK_FD);
     if (getenv(INSIDE_SAVES_VARIABLE)) {
         pagemap_begin(CRIU_IMAGES_FD);
         losses_begin(CRIU_IMAGES_FD);
@@ -167,6 +166,8 @@ static void go_inside(void)
         (void)sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
     }
     enter_user_namespace();
+    /* Only root of that namespace can create files in the work directory. */
+    fork_pool_begin(CRIU_IMAGES_FD, CRIU_WORK_FD);
     rights_reduce();
 }
 
