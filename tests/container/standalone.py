@@ -201,6 +201,24 @@ def test_story_in_python(setup):
     whole_story(setup, "python", ["/usr/bin/python3", f"{BUNDLE}/examples/workload.py"], "python-1")
 
 
+FORKS = """
+import hashlib, os, runpy, signal, sys
+data = os.urandom(16 << 20)
+before = hashlib.sha1(data).digest()
+if os.fork() == 0:
+    signal.pause()
+try:
+    runpy.run_path(sys.argv.pop(), run_name="__main__")
+finally:
+    assert hashlib.sha1(data).digest() == before
+"""
+
+
+def test_story_with_a_fork(setup):
+    """The same with memory that a child shares"""
+    whole_story(setup, "python", ["/usr/bin/python3", "-c", FORKS, f"{BUNDLE}/examples/workload.py"], "forks-1")
+
+
 def test_story_in_c(setup):
     """The same in C, in an image without any library"""
     whole_story(setup, "busybox", [f"{BUNDLE}/examples/workload"], "c-1")
