@@ -51,6 +51,25 @@ static int select_run(struct memory_range run, struct memory_selection *selectio
     return r < 0 ? error_set(error, "out-of-memory", r, "Too many pieces of memory") : 0;
 }
 
+/* `set`: as in struct memory_range. */
+static int select_page_runs(const struct memory_process *process, uint32_t set,
+                            const struct page_runs *pages, struct memory_selection *selection,
+                            struct error *error)
+{
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < pages->count; i++) {
+        const struct memory_range run = {.pid = process->pid,
+                                         .inner = process->inner,
+                                         .start = pages->runs[i].start,
+                                         .length = pages->runs[i].end - pages->runs[i].start,
+                                         .set = set};
+
+        r = select_run(run, selection, error);
+    }
+    return r;
+}
+
 static int select_pages(const struct memory_process *process, int pagemap,
                         const struct candidate *candidate, struct memory_selection *selection,
                         struct error *error)
@@ -59,15 +78,7 @@ static int select_pages(const struct memory_process *process, int pagemap,
     int r = pagemap_read_runs(pagemap, candidate->start, candidate->end, candidate->shared, &runs,
                               error);
 
-    for (size_t i = 0; r == 0 && i < runs.count; i++) {
-        const struct memory_range run = {.pid = process->pid,
-                                         .inner = process->inner,
-                                         .start = runs.runs[i].start,
-                                         .length = runs.runs[i].end - runs.runs[i].start};
-
-        r = select_run(run, selection, error);
-    }
-    return r;
+    return r < 0 ? r : select_page_runs(process, 0, &runs, selection, error);
 }
 
 static int select_exclusive(const struct memory_process *processes,
@@ -115,24 +126,6 @@ static int select_shmem(const struct memory_process *processes, const struct can
     return r;
 }
 
-static int select_page_set(const struct memory_process *process, uint32_t number,
-                           const struct page_runs *pages, struct memory_selection *selection,
-                           struct error *error)
-{
-    int r = 0;
-
-    for (size_t i = 0; r == 0 && i < pages->count; i++) {
-        const struct memory_range run = {.pid = process->pid,
-                                         .inner = process->inner,
-                                         .start = pages->runs[i].start,
-                                         .length = pages->runs[i].end - pages->runs[i].start,
-                                         .set = number};
-
-        r = select_run(run, selection, error);
-    }
-    return r;
-}
-
 static int select_forked(const struct memory_process *processes,
                          const struct candidates *candidates, struct memory_selection *selection,
                          struct error *error)
@@ -145,8 +138,8 @@ static int select_forked(const struct memory_process *processes,
         const struct page_set *set = &forked.sets[i];
 
         if (set->users > 0)
-            r = select_page_set(&processes[set->source->process], (uint32_t)i + 1, &set->pages,
-                                selection, error);
+            r = select_page_runs(&processes[set->source->process], (uint32_t)i + 1, &set->pages,
+                                 selection, error);
     }
     if (r < 0)
         return r;
