@@ -113,6 +113,23 @@ gate_stubs:
     .endr
     .size gate_stubs, . - gate_stubs
 
+/* Calls a function, and keeps the first two arguments for a later jump. */
+.macro call_keeping_arguments function
+    pushq %rdi
+    .cfi_adjust_cfa_offset 8
+    pushq %rsi
+    .cfi_adjust_cfa_offset 8
+    subq $8, %rsp
+    .cfi_adjust_cfa_offset 8
+    call \function
+    addq $8, %rsp
+    .cfi_adjust_cfa_offset -8
+    popq %rsi
+    .cfi_adjust_cfa_offset -8
+    popq %rdi
+    .cfi_adjust_cfa_offset -8
+.endm
+
 /* dlsym(3), which replaces the C library's. For names that are not the driver's it jumps to the C
  * library's function and leaves no trace on the stack, because that function looks at its caller
  * (RTLD_NEXT). */
@@ -122,20 +139,8 @@ gate_stubs:
 dlsym:
     .cfi_startproc
     endbr64
-    pushq %rdi
-    .cfi_adjust_cfa_offset 8
-    pushq %rsi
-    .cfi_adjust_cfa_offset 8
-    subq $8, %rsp
-    .cfi_adjust_cfa_offset 8
-    movq 24(%rsp), %rdx /* the return address */
-    call symbols_answer
-    addq $8, %rsp
-    .cfi_adjust_cfa_offset -8
-    popq %rsi
-    .cfi_adjust_cfa_offset -8
-    popq %rdi
-    .cfi_adjust_cfa_offset -8
+    movq (%rsp), %rdx /* the return address */
+    call_keeping_arguments symbols_answer
     testq %rax, %rax
     jz 1f
     ret
@@ -150,19 +155,7 @@ dlsym:
 dlopen:
     .cfi_startproc
     endbr64
-    pushq %rdi
-    .cfi_adjust_cfa_offset 8
-    pushq %rsi
-    .cfi_adjust_cfa_offset 8
-    subq $8, %rsp
-    .cfi_adjust_cfa_offset 8
-    call symbols_choose_dlopen
-    addq $8, %rsp
-    .cfi_adjust_cfa_offset -8
-    popq %rsi
-    .cfi_adjust_cfa_offset -8
-    popq %rdi
-    .cfi_adjust_cfa_offset -8
+    call_keeping_arguments symbols_choose_dlopen
     jmp *%rax
     .cfi_endproc
     .size dlopen, . - dlopen
