@@ -36,7 +36,7 @@ enum {
 #define VAULT_IMPORTED (UINT32_C(1) << 31)
 
 enum vault_sharing {
-    VAULT_ONLY_IPC = 1,     /* no other process has it besides the openers */
+    VAULT_ONLY_IPC = 1,     /* this process has given it only to the openers */
     VAULT_SIZE_UNKNOWN = 2, /* it was imported and never mapped, so `size` is only a minimum */
 };
 

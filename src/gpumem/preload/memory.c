@@ -238,7 +238,7 @@ void memory_note_import(struct memory_object *object, int fd)
     struct stasis_cu_uuid uuid;
     int current = 0;
 
-    object->imported = object->uncounted = true;
+    object->imported = true;
     descriptors_note(fd, (uint32_t)(object - objects));
     /* If this process does not see the GPU, the number means nothing here. Any GPU will do: the
      * other process hands over the same memory, and knows where it is. */

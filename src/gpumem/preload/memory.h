@@ -34,7 +34,7 @@ struct memory_object {
     uint64_t devices;  /* mask of those that can access it, while it is handed over */
     bool foreign;      /* another process may have it, too */
     bool imported;     /* another process has made it */
-    bool uncounted;    /* another process may have it without being one of the openers */
+    bool uncounted;    /* other processes than its openers may have got it from this one */
     bool size_unknown; /* imported, and not mapped yet */
     uint16_t openers;  /* by legacy IPC, while it is handed over (openers.h) */
     uint64_t serial;   /* in its handles of legacy IPC; 0: none was created */
