@@ -29,5 +29,5 @@ void calls_begin(int images);
 bool calls_wait_for(uint32_t process);
 
 /* Makes the system calls of a process in its main thread, which is stopped. Returns 0 or the
- * negative errno of the first that fails and must not. */
+ * negative errno of the first that fails without `may_fail`. */
 int calls_make(struct tracee *tracee, uint32_t process);

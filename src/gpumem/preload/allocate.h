@@ -45,6 +45,6 @@ void allocate_end_context(stasis_cu_context context);
  * because it waits for the GPU. */
 void allocate_free_late(void);
 
-/* Frees only the memory that the streams are done with, and never waits for the GPU. Costs next to
- * nothing if there is none. Call it without the memory lock. */
+/* Frees only the memory that the streams are done with, and never waits for the GPU. Takes no lock
+ * unless memory was freed. Call it without the memory lock. */
 void allocate_free_unused(void);

@@ -359,7 +359,7 @@ static void *open_and_replace(const char *path, int flags)
     /* Before the driver is known, no memory is this library's. */
     if (handle && __atomic_load_n(&library.handle, __ATOMIC_ACQUIRE)) {
         replace_in_new_objects();
-        (void)dlerror(); /* an error of that is none of the program's */
+        (void)dlerror(); /* the program must not see errors of these lookups */
     }
     return handle;
 }
