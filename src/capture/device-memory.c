@@ -62,7 +62,9 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
     CLEANUP(free_ptr) uint64_t *buffer_sizes = choose_buffer_sizes(capture);
     const struct device_save_options options = {.gpus = capture->gpus.uuids,
                                                 .gpu_count = capture->gpus.uuid_count,
-                                                .buffer_sizes = buffer_sizes};
+                                                .buffer_sizes = buffer_sizes,
+                                                .timeout_seconds =
+                                                    capture_timeout(capture->request)};
     struct bulk_writer *bulk;
     int r = check_stored(&capture->gpus.group, error);
 

@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 
 #include "basic/cleanup.h"
+#include "basic/clock.h"
 #include "basic/error-packet.h"
 #include "basic/file.h"
 #include "basic/interrupt.h"
@@ -16,7 +17,7 @@
 #include "basic/leaf.h"
 #include "basic/text.h"
 
-enum { INTERRUPT_CHECK_MSEC = 200 };
+enum { INTERRUPT_CHECK_MSEC = 200, STOPPED_USEC = 2 * 1000 * 1000 };
 
 enum message_kind { MESSAGE_PROGRESS = 1, MESSAGE_RESULT };
 
@@ -38,6 +39,10 @@ struct helper {
     bool ended;           /* the result has arrived, or the process has ended without one */
     size_t result_length; /* 0: no result */
     struct error_packet result;
+    uint64_t done; /* latest progress */
+    /* See helper_require_progress(). */
+    const char *name;
+    unsigned stall_seconds;
 };
 
 struct helper_task {
@@ -105,6 +110,12 @@ int helper_start(helper_work work, void *context, enum helper_progress progress,
     return start_helper_task(&task, ret_helper, error);
 }
 
+void helper_require_progress(struct helper *helper, const char *name, unsigned seconds)
+{
+    helper->name = name;
+    helper->stall_seconds = seconds;
+}
+
 /* Returns false if no message has arrived. */
 static bool receive_message(struct helper *helper, const struct progress *progress)
 {
@@ -120,6 +131,7 @@ static bool receive_message(struct helper *helper, const struct progress *progre
         helper->result_length = (size_t)length - offsetof(struct message, result);
         helper->result = message.result;
     } else {
+        helper->done = message.progress.done;
         progress_update(progress, message.progress.done, message.progress.total);
     }
     return true;
@@ -137,8 +149,11 @@ int helper_await(struct helper *helper, int fd, const struct progress *progress,
 {
     struct pollfd waits[] = {{.fd = helper->leaf.socket, .events = POLLIN},
                              {.fd = fd, .events = POLLIN}};
+    uint64_t stalled_usec = 0;
 
     while (!helper->ended && !waits[1].revents) {
+        const uint64_t begun = clock_now_usec(), done = helper->done;
+        uint64_t waited;
         int r = interrupt_check(error);
 
         if (r < 0) {
@@ -148,9 +163,21 @@ int helper_await(struct helper *helper, int fd, const struct progress *progress,
                 leaf_done(&helper->leaf);
             return r;
         }
+        if (helper->stall_seconds && stalled_usec >= (uint64_t)helper->stall_seconds * 1000000) {
+            leaf_abandon(&helper->leaf); /* it may be stuck in a driver */
+            return error_set(error, "helper-hung", 0, "%s made no progress for %u s", helper->name,
+                             helper->stall_seconds);
+        }
         if (poll(waits, 2, INTERRUPT_CHECK_MSEC) == 0)
             (void)kill(helper->leaf.pid, SIGCONT); /* it may have been stopped by a signal */
         (void)helper_poll(helper, progress);
+        /* After a much longer wait than requested, this process was stopped, probably together with
+         * the helper. That time does not count. */
+        waited = clock_now_usec() - begun;
+        if (helper->done != done)
+            stalled_usec = 0;
+        else if (waited < STOPPED_USEC)
+            stalled_usec += waited;
     }
     return 0;
 }

@@ -24,11 +24,16 @@ enum helper_progress {
 int helper_start(helper_work work, void *context, enum helper_progress progress,
                  struct helper **ret_helper, struct error *error);
 
+/* Lets helper_await() and helper_finish() give up when the work reports no progress for `seconds`
+ * (0: never). They kill the process then, and fail with "helper-hung". `name` begins the message,
+ * and must be a constant. */
+void helper_require_progress(struct helper *helper, const char *name, unsigned seconds);
+
 /* Processes the messages that have arrived, without blocking. Returns 1 when the work has ended and
  * helper_finish() should be called, else 0. */
 int helper_poll(struct helper *helper, const struct progress *progress);
 
-/* Waits until `fd` is readable or the work has ended. Errors: "interrupted", as below. */
+/* Waits until `fd` is readable or the work has ended. Errors: "interrupted", "helper-hung". */
 int helper_await(struct helper *helper, int fd, const struct progress *progress,
                  struct error *error);
 

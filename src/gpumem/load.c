@@ -16,6 +16,7 @@
 #include "gpumem/fill.h"
 #include "gpumem/gpu.h"
 #include "gpumem/resend.h"
+#include "gpumem/save.h"
 
 enum {
     PROCESSORS_LEFT = 1, /* for CRIU, which has one thread */
@@ -353,6 +354,11 @@ int device_load_start_bulk(struct bulk *bulk, const struct device_target *target
         return r;
     *ret_load = STEAL_PTR(load);
     return 0;
+}
+
+void device_load_set_timeout(struct device_load *load, unsigned seconds)
+{
+    device_worker_limit(load->helper, seconds);
 }
 
 int device_load_take(struct device_load *load, const struct progress *progress, int *ret_vaults,

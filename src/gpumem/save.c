@@ -362,6 +362,15 @@ unsigned device_save_threads(void)
     return threads > 2 * PROCESSORS_LEFT ? threads - PROCESSORS_LEFT : threads;
 }
 
+void device_worker_limit(struct helper *worker, unsigned timeout_seconds)
+{
+    enum { START_SECONDS = 10 };
+
+    if (timeout_seconds > 0)
+        helper_require_progress(worker, "The GPU worker",
+                                timeout_seconds > START_SECONDS ? timeout_seconds : START_SECONDS);
+}
+
 int device_save_prepare(struct bulk_writer *bulk, const struct device_save_options *options,
                         struct device_save **ret_save, struct error *error)
 {
@@ -388,6 +397,7 @@ int device_save_prepare(struct bulk_writer *bulk, const struct device_save_optio
     close_fd(&save->far);
     if (r < 0)
         return r;
+    device_worker_limit(save->helper, options->timeout_seconds);
     *ret_save = STEAL_PTR(save);
     return 0;
 }

@@ -11,6 +11,7 @@
 #include <sys/types.h>
 
 #include "basic/cleanup.h"
+#include "copy/helper.h"
 #include "copy/progress.h"
 #include "cuda/driver-abi.h"
 #include "image/bulk-writer.h"
@@ -34,7 +35,12 @@ struct device_save_options {
     const uint64_t *buffer_sizes; /* bytes to allocate on each (gpumem/buffer.h), or NULL */
     /* With more bytes than this that are not zero, nothing is copied: "disk-full". 0: no limit. */
     uint64_t room;
+    unsigned timeout_seconds; /* see device_worker_limit() */
 };
+
+/* Makes waits for a leaf that copies device memory fail with "helper-hung" after `timeout_seconds`
+ * without progress (0: never). It always gets enough time to create its contexts. */
+void device_worker_limit(struct helper *worker, unsigned timeout_seconds);
 
 /* Starts the leaf. `bulk` has to exist until the save is freed. */
 int device_save_prepare(struct bulk_writer *bulk, const struct device_save_options *options,

@@ -125,6 +125,7 @@ static int finish_device_load(struct resume *resume, struct error *error)
     if (!resume->load)
         return 0;
     phases_next(&resume->phases, "device memory");
+    device_load_set_timeout(resume->load, resume->request->timeout_seconds);
     r = device_load_take(resume->load, &progress, resume->vaults, error);
     for (size_t i = 0; r == 0 && i < resume->count; i++) {
         for (size_t k = 0; r == 0 && k < resume->group.count; k++) {

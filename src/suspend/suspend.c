@@ -104,7 +104,8 @@ static int prepare_suspend(struct suspend *suspend, struct error *error)
     const char *directory =
         suspend->request->directory ? suspend->request->directory : SUSPEND_DIRECTORY_DEFAULT;
     struct device_save_options options = {.gpus = suspend->gpus.uuids,
-                                          .gpu_count = suspend->gpus.uuid_count};
+                                          .gpu_count = suspend->gpus.uuid_count,
+                                          .timeout_seconds = suspend->request->timeout_seconds};
     /* Servers reserve much more memory than they use, and zeros need no room. So only the process
      * that copies can tell whether the files fit. The driver keeps the rest of the memory. */
     int r =

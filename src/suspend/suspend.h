@@ -20,11 +20,12 @@
 #define SUSPEND_DIRECTORY_DEFAULT "/dev/shm"
 
 struct suspend_request {
-    const char *state;        /* directory with the state of workloads and the logs */
-    const char *name;         /* name of a workload; NULL: use `pid` */
-    pid_t pid;                /* root of any process tree */
-    const char *directory;    /* suspend: directory for the device memory; NULL: the default */
-    unsigned timeout_seconds; /* suspend: limit for work on the GPUs to finish; 0: no limit */
+    const char *state;     /* directory with the state of workloads and the logs */
+    const char *name;      /* name of a workload; NULL: use `pid` */
+    pid_t pid;             /* root of any process tree */
+    const char *directory; /* suspend: directory for the device memory; NULL: the default */
+    /* Limit for work on the GPUs to finish, and for a copy that makes no progress; 0: no limit. */
+    unsigned timeout_seconds;
     const char *device_map; /* resume: see cuda/device-map.h; NULL: the same GPUs, or equal ones */
     struct reporter *reporter;
 };
@@ -39,12 +40,13 @@ struct suspend_result {
 
 /* Suspends a process tree. The caller frees `ret_result` with suspend_result_done(). Errors:
  * "workload-suspended", "cuda-no-state", "process-stopped", "suspend-space", "cuda-lock-timeout",
- * "gpumem-…", "cuda-…", "disk-full", "interrupted". */
+ * "gpumem-…", "cuda-…", "disk-full", "helper-hung", "interrupted". */
 int suspend_run(const struct suspend_request *request, struct suspend_result *ret_result,
                 struct error *error);
 
 /* Resumes a suspended process tree, which stays suspended after a failure. Errors: "not-suspended",
- * "process-stopped", "cuda-gpu-full", "cuda-gpu-missing", "cuda-…", "interrupted". */
+ * "process-stopped", "cuda-gpu-full", "cuda-gpu-missing", "cuda-…", "helper-hung", "interrupted".
+ */
 int resume_run(const struct suspend_request *request, struct suspend_result *ret_result,
                struct error *error);
 

@@ -294,6 +294,18 @@ def test_kill_while_the_buffer_is_written(setup, victim):
     check(source.call("verify", source.name).code == "snapshot-missing", "a snapshot remains")
 
 
+def test_worker_hangs_while_the_buffer_is_written(setup):
+    # The source runs again, so the limit for the time that it is frozen does not apply.
+    source = on_two_gpus(setup, "hang blocking-event")
+    done = source.call("checkpoint", source.name, "--leave-running", "--gpu-buffer", "200M",
+                       "--timeout", 5)
+    check(done.code == "helper-hung", str(done))
+    report_gpus(source)
+    source.settled()
+    source.verify_sums()
+    check(source.call("verify", source.name).code == "snapshot-missing", "a snapshot remains")
+
+
 def test_capture_onto_a_full_disk(setup):
     store = setup.folder / "small"
     store.mkdir()

@@ -427,6 +427,21 @@ def test_interrupted(subject):
         subject.verify()
 
 
+def test_worker_that_hangs(setup, subject):
+    setup.machine("hang blocking-event")
+    subject.expect_refused("helper-hung", "suspend", subject.name, "--to", subject.files,
+                           "--timeout", "1")
+    setup.machine()
+    check(subject.state() == "running" and not any(subject.files.iterdir()), "nothing is left")
+    subject.verify()
+    subject.suspend()
+    setup.machine("hang blocking-event")
+    subject.expect_refused("helper-hung", "resume", subject.name, "--timeout", "1")
+    setup.machine()
+    subject.resume()
+    subject.verify()
+
+
 def test_trees_of_others(setup):
     workload = setup.workload("--processes", 2)
     tool = Snapshotctl(setup)

@@ -55,6 +55,7 @@ int command_resume(const struct invocation *invocation, struct error *error)
         .name = operand_at(invocation, 0),
         .pid = (pid_t)option_number(invocation, "pid"),
         .device_map = option_text(invocation, "device-map"),
+        .timeout_seconds = option_whole_seconds(invocation, "timeout"),
         .reporter = invocation->reporter,
     };
     struct suspend_result result = {0};

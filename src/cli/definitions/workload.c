@@ -251,6 +251,8 @@ static const struct option_definition suspend_options[] = {
      .type = VALUE_DURATION,
      .initial = "60",
      .help = "How long to wait for running GPU work; then the workload continues",
+     .more = "The workload also continues if the copy of its memory makes no progress for this "
+             "long, but at least for ten seconds.",
      .example = "snapshotctl suspend llama --timeout 10s"},
     END_OF_OPTIONS,
 };
@@ -292,6 +294,14 @@ static const struct option_definition resume_options[] = {
      .more = "Name every GPU that the workload sees. By default, the same GPUs are used. Others "
              "of the same model replace those that are missing.",
      .example = "snapshotctl resume llama --device-map GPU-...=GPU-...,GPU-...=GPU-..."},
+    {.name = "timeout",
+     .letter = 't',
+     .value = "SECONDS",
+     .type = VALUE_DURATION,
+     .initial = "60",
+     .help = "Give up if the copy makes no progress for this long",
+     .more = "The workload then stays suspended. Values below ten seconds count as ten.",
+     .example = "snapshotctl resume llama --timeout 5m"},
     END_OF_OPTIONS,
 };
 

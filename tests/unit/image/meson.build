@@ -3,8 +3,8 @@ image_fixture_lib = static_library('image-fixture', 'fixture.c',
 image_fixture = declare_dependency(link_with: image_fixture_lib,
   include_directories: include_directories('.'), dependencies: [image, store, cmocka])
 
-foreach name, more : {'bulk': [], 'compression': [], 'copy': [], 'copy-pending': 'copy-bench.c',
-                      'direct-reader': [], 'extents': [], 'layout': [],
+foreach name, more : {'bulk': [], 'compression': [], 'copy': [], 'copy-helper': [],
+                      'copy-pending': 'copy-bench.c', 'direct-reader': [], 'extents': [], 'layout': [],
                       'manifest': [], 'read-queue': [], 'restore-view': [], 'seal': [], 'seal-ahead': [],
                       'shard-window': [], 'verify': [], 'working-directory': []}
   test('image-' + name,

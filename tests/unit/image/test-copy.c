@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The copy engine with memory and files, checksums, and helper processes. */
+/* The copy engine with memory and files, and checksums. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -19,13 +18,11 @@
 #include <xxhash.h>
 
 #include "basic/cleanup.h"
-#include "basic/interrupt.h"
 #include "basic/text.h"
 #include "copy/digest.h"
 #include "copy/engine.h"
 #include "copy/file.h"
 #include "copy/hash.h"
-#include "copy/helper.h"
 #include "copy/zeros.h"
 #include "fixture.h"
 
@@ -544,106 +541,6 @@ static void test_hash_forms_agree(void **state)
     }
 }
 
-static int helper_reports(void *context, const struct progress *progress, struct error *error)
-{
-    (void)error;
-    for (uint64_t i = 0; i <= 100; i++)
-        progress_update(progress, i, 100);
-    *(int *)context = 42;
-    return 7;
-}
-
-static int helper_fails(void *context, const struct progress *progress, struct error *error)
-{
-    (void)context;
-    (void)progress;
-    return error_set(error, "disk-full", ENOSPC, "no room");
-}
-
-static int helper_dies(void *context, const struct progress *progress, struct error *error)
-{
-    (void)context;
-    (void)progress;
-    (void)error;
-    (void)raise(SIGKILL);
-    return 0;
-}
-
-static int helper_waits(void *context, const struct progress *progress, struct error *error)
-{
-    (void)context;
-    (void)progress;
-    (void)error;
-    while (pause() < 0)
-        ;
-    return 0;
-}
-
-static void test_helper(void **state)
-{
-    struct seen seen = {.thread = pthread_self()};
-    struct progress progress = {.update = see, .context = &seen};
-    struct error error = ERROR_INIT;
-    int *shared = helper_memory(sizeof *shared);
-
-    (void)state;
-    assert_int_equal(helper_run(helper_reports, shared, &progress, NULL), 7);
-    assert_int_equal(*shared, 42);
-    assert_int_equal(seen.total, 100);
-    assert_int_equal(helper_run(helper_fails, NULL, NULL, &error), -ENOSPC);
-    assert_true(error_is(&error, "disk-full"));
-    assert_int_equal(error.number, ENOSPC);
-    assert_non_null(strstr(error.message, "no room"));
-    assert_int_equal(helper_run(helper_dies, NULL, NULL, &error), -ECHILD);
-    assert_true(error_is(&error, "helper-died"));
-    error_done(&error);
-    helper_memory_free(shared, sizeof *shared);
-}
-
-static void test_helper_is_given_up(void **state)
-{
-    struct helper *helper = NULL;
-
-    (void)state;
-    assert_int_equal(helper_start(helper_waits, NULL, HELPER_REPORTS, &helper, NULL), 0);
-    assert_int_equal(helper_poll(helper, NULL), 0);
-    helper_free(helper);
-    helper_free(NULL);
-}
-
-/* Runs in a child, because a process remembers the signal that interrupted it. */
-static int run_interrupted(const char *root)
-{
-    const uint64_t length = 1 << 20;
-    CLEANUP(close_fd) int fd = memfd_create("test", MFD_CLOEXEC);
-    struct copy_files files = {.fds = &fd};
-    struct copy_endpoint source = copy_source_files(&files);
-    struct helper *helper = NULL;
-    struct error error = ERROR_INIT;
-    struct digest digest;
-    int good = 0;
-
-    (void)root;
-    interrupt_catch();
-    if (ftruncate(fd, (off_t)length) < 0 ||
-        helper_start(helper_waits, NULL, HELPER_REPORTS, &helper, NULL) < 0)
-        return 1;
-    (void)raise(SIGTERM);
-    good += helper_finish(helper, NULL, &error) == -EINTR && error_is(&error, "interrupted");
-    helper_free(helper);
-    error_done(&error);
-    good += digest_objects(&source, &length, 1, NULL, 1, NULL, &digest, &error) == -EINTR &&
-            error_is(&error, "interrupted");
-    error_done(&error);
-    return good != 2;
-}
-
-static void test_interrupted(void **state)
-{
-    (void)state;
-    assert_int_equal(fixture_child(run_interrupted, "", ""), 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -664,9 +561,6 @@ int main(void)
         cmocka_unit_test(test_digest_of_short_file),
         cmocka_unit_test(test_digest_hex),
         cmocka_unit_test(test_hash_forms_agree),
-        cmocka_unit_test(test_helper),
-        cmocka_unit_test(test_helper_is_given_up),
-        cmocka_unit_test(test_interrupted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
