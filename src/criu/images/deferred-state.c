@@ -42,16 +42,6 @@ static int refuse_image(struct error *error, const char *name, const char *why)
     return error_set(error, "criu-images", EBADMSG, "%s: %s", name, why);
 }
 
-static int write_back(const struct deferral *deferral, const char *name, enum image_magic magic,
-                      const uint8_t *data, size_t length, struct error *error)
-{
-    int r = image_write(deferral->directory, name, magic, data, length);
-
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
-               : 0;
-}
-
 /* Checks the mappings that CRIU's restorer will create. */
 static bool is_in_order(const Criu__Memory *memory)
 {
@@ -120,9 +110,7 @@ static int defer_memory(struct deferral *deferral, struct deferred_state *record
                         struct error *error)
 {
     CLEANUP(free_ptr) char *name = text_format("mm-%d.img", (int)record->process);
-    CLEANUP(free_ptr) uint8_t *data = NULL;
     Criu__Memory *memory;
-    size_t length = 0;
     int r = image_read_memory(deferral->directory, name, &memory, error);
 
     if (r < 0)
@@ -133,12 +121,10 @@ static int defer_memory(struct deferral *deferral, struct deferred_state *record
         r = image_fix_inherited_memory(deferral->directory, record->process, memory, deferral->seen,
                                        error);
     deferral->reserves |= is_over_maximum(memory);
-    if (r == 0 && take_kernel_code(memory, record)) {
-        data = allocate(criu__memory__get_packed_size(memory));
-        length = criu__memory__pack(memory, data);
-    }
+    if (r == 0 && take_kernel_code(memory, record))
+        r = image_write_memory(deferral->directory, name, memory, error);
     criu__memory__free_unpacked(memory, NULL);
-    return r < 0 || !data ? r : write_back(deferral, name, MAGIC_MEMORY, data, length, error);
+    return r;
 }
 
 static void take_sequences(Criu__Core *core, struct deferred_state *record)
@@ -173,7 +159,10 @@ static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry 
     else if (!changed)
         return 0;
     data = allocate(criu__core__get_packed_size(core));
-    return write_back(deferral, name, MAGIC_CORE, data, criu__core__pack(core, data), error);
+    r = image_write(deferral->directory, name, MAGIC_CORE, data, criu__core__pack(core, data));
+    return r < 0
+               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
+               : 0;
 }
 
 static int defer_process(struct deferral *deferral, const Criu__ProcessEntry *process,
