@@ -18,12 +18,17 @@
 #include "capture/preflight/inspection.h"
 #include "proc/parse.h"
 
-enum { INFO_MAXIMUM = 64 << 20 };
+enum { INFO_MAXIMUM = 64 << 20, CLOSED_MAXIMUM = 256, CHECK_ROUNDS = 8 };
 
 struct watched {
     unsigned fd;    /* descriptor of the file when it was added */
     unsigned order; /* index among the files that were added with the same descriptor */
     uint64_t inode;
+};
+
+struct watched_list {
+    struct watched files[CLOSED_MAXIMUM];
+    size_t count;
 };
 
 /* "tfd: 6 events: 19 data: 7f1f00000006  pos:0 ino:40f sdev:10" */
@@ -38,17 +43,23 @@ static bool parse_watched_file(const char *line, struct watched *ret)
     return true;
 }
 
-static bool is_watched(pid_t pid, const struct descriptor *descriptor, int epoll,
-                       const struct watched *watched)
+/* Returns 0 if a descriptor is the watched file, more for another file, and -1 if either is gone.
+ */
+static long compare_with_watched(pid_t pid, int fd, int epoll, const struct watched *watched)
 {
     struct kcmp_epoll_slot slot = {
         .efd = (unsigned)epoll, .tfd = watched->fd, .toff = watched->order};
 
-    /* A result above zero means another file. That only matters for kinds of files that share an
-     * inode. */
+    return syscall(SYS_kcmp, pid, pid, KCMP_EPOLL_TFD, fd, &slot);
+}
+
+static bool is_watched(pid_t pid, const struct descriptor *descriptor, int epoll,
+                       const struct watched *watched)
+{
+    /* The comparison only matters for kinds of files that share an inode. */
     return descriptor->inode == watched->inode &&
            (descriptor->kind == DESCRIPTOR_SOCKET || descriptor->kind == DESCRIPTOR_PIPE ||
-            syscall(SYS_kcmp, pid, pid, KCMP_EPOLL_TFD, descriptor->fd, &slot) <= 0);
+            compare_with_watched(pid, descriptor->fd, epoll, watched) <= 0);
 }
 
 static int compare_descriptors(const void *a, const void *b)
@@ -70,6 +81,9 @@ static bool has_descriptor(const struct inspected *inspected, int epoll,
     /* Nearly always the original descriptor is still the same file, and servers watch many
      * thousands. */
     if (same && is_watched(pid, same, epoll, watched))
+        return true;
+    /* The file may have been opened since the table was read. */
+    if (compare_with_watched(pid, key.fd, epoll, watched) == 0)
         return true;
     for (size_t i = 0; i < table->count; i++) {
         if (is_watched(pid, &table->descriptors[i], epoll, watched))
@@ -96,30 +110,56 @@ static bool has_earlier_owner(const struct inspection *inspection, const struct 
     return false;
 }
 
-static void check_epoll(struct inspection *inspection, const struct inspected *inspected, int epoll)
+static bool is_listed(const struct watched_list *list, const struct watched *watched)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->files[i].fd == watched->fd && list->files[i].inode == watched->inode)
+            return true;
+    }
+    return false;
+}
+
+/* Lists the watched files for which the process seems to have no descriptor. `among` (may be NULL)
+ * limits the search. */
+static struct watched_list find_closed_files(const struct inspected *inspected, int epoll,
+                                             const struct watched_list *among)
 {
     CLEANUP(free_ptr) char *path = text_format("fdinfo/%d", epoll);
     CLEANUP(free_ptr) char *info = NULL;
+    struct watched_list closed = {.count = 0};
     struct watched watched, before = {0};
     char *cursor, *line;
 
     if (file_read(inspected->directory, path, INFO_MAXIMUM, &info, NULL) < 0)
-        return;
+        return closed;
     cursor = info;
-    while ((line = parse_line(&cursor))) {
+    while (closed.count < CLOSED_MAXIMUM && (line = parse_line(&cursor))) {
         if (!parse_watched_file(line, &watched))
             continue;
         watched.order = before.inode && before.fd == watched.fd ? before.order + 1 : 0;
         before = watched;
-        if (has_descriptor(inspected, epoll, &watched) ||
-            has_earlier_owner(inspection, inspected, epoll))
-            continue;
+        if ((!among || is_listed(among, &watched)) && !has_descriptor(inspected, epoll, &watched))
+            closed.files[closed.count++] = watched;
+    }
+    return closed;
+}
+
+/* The process runs, and a busy server closes connections while they are checked. These are no
+ * longer watched afterwards. So a file only counts if it is found each time. */
+static void check_epoll(struct inspection *inspection, const struct inspected *inspected, int epoll)
+{
+    struct watched_list closed = find_closed_files(inspected, epoll, NULL);
+
+    for (int round = 1; round < CHECK_ROUNDS && closed.count > 0; round++) {
+        const struct watched_list before = closed;
+
+        closed = find_closed_files(inspected, epoll, &before);
+    }
+    if (closed.count > 0 && !has_earlier_owner(inspection, inspected, epoll))
         finding_add(inspection, "epoll-closed-file", PREFLIGHT_REFUSE, inspected->process, NULL,
                     "its epoll descriptor %d watches a file that was its descriptor %u and that "
                     "only another process still has open",
-                    epoll, watched.fd);
-        return;
-    }
+                    epoll, closed.files[0].fd);
 }
 
 void check_epolls(struct inspection *inspection)
