@@ -20,6 +20,8 @@
 #define INFO_MAX ((size_t)16 << 20)
 #define DELETED " (deleted)"
 
+enum { READ_ATTEMPTS = 3 };
+
 static const struct {
     const char *prefix;
     enum descriptor_kind kind;
@@ -186,6 +188,31 @@ static int read_descriptor(int directory, pid_t fd, struct descriptor *ret)
     return 0;
 }
 
+/* A running process may close a descriptor and open another file with its number while it is read.
+ * The result would mix both. A descriptor that keeps changing counts as closed. */
+static int read_stable_descriptor(int directory, pid_t fd, struct descriptor *ret)
+{
+    char path[32], target[PATH_MAX + sizeof DELETED];
+
+    (void)snprintf(path, sizeof path, "fd/%d", (int)fd);
+    for (int attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
+        struct descriptor descriptor;
+        int r = read_descriptor(directory, fd, &descriptor);
+        ssize_t n;
+
+        if (r < 0)
+            return r;
+        n = readlinkat(directory, path, target, sizeof target - 1);
+        target[n > 0 ? n : 0] = 0;
+        if (text_equal(target, descriptor.target)) {
+            *ret = descriptor;
+            return 0;
+        }
+        free(descriptor.target);
+    }
+    return -ENOENT;
+}
+
 void descriptor_table_done(struct descriptor_table *table)
 {
     for (size_t i = 0; i < table->count; i++)
@@ -224,7 +251,7 @@ static int fill_table(int directory, DIR *stream, struct descriptor_table *table
             table->truncated = true;
             break;
         }
-        r = read_descriptor(directory, fd, &descriptor);
+        r = read_stable_descriptor(directory, fd, &descriptor);
         if (r == -ENOENT)
             continue; /* the process has closed it in the meantime */
         if (r < 0)
