@@ -272,6 +272,11 @@ static bool leads_outside(const struct pipe_use *pipe)
     return pipe->shared && !(pipe->read_end && pipe->write_end);
 }
 
+static bool has_master(const struct open_files *files, long terminal_number)
+{
+    return terminal_number < TERMINALS_MAXIMUM && files->masters[terminal_number];
+}
+
 static int find_external_files(const struct open_files *files, struct connections *connections,
                                struct error *error)
 {
@@ -288,11 +293,12 @@ static int find_external_files(const struct open_files *files, struct connection
     for (size_t i = 0; r == 0 && i < files->terminal_count; i++) {
         long number = pseudo_terminal_number(files->terminals[i].device_number);
 
-        if (number >= TERMINALS_MAXIMUM || !files->masters[number])
+        if (!has_master(files, number))
             r = add_external(connections,
                              (struct external_file){.stdio = -1,
                                                     .key = terminal_key(&files->terminals[i]),
                                                     .terminal = true,
+                                                    .terminal_number = number,
                                                     .writes = true},
                              error);
     }
@@ -465,6 +471,29 @@ int connections_read(const struct capture_source *source, struct connections *re
     }
     *ret_connections = connections;
     return 0;
+}
+
+/* The kernel reuses the numbers of pseudo-terminals at once, so a key may stand for a new terminal
+ * of the tree by now. CRIU would save its ends separately, and no restore could join them. */
+int connections_check_terminals(const struct capture_source *source, struct error *error)
+{
+    const struct connections *connections = &source->connections;
+    CLEANUP(open_files_done) struct open_files files = {0};
+    bool has_terminal = false;
+    int r = 0;
+
+    for (size_t i = 0; i < connections->file_count; i++)
+        has_terminal |= connections->files[i].terminal;
+    for (size_t i = 0; r == 0 && has_terminal && i < source->tree.count; i++)
+        r = add_descriptors(source, i, &files, error);
+    for (size_t i = 0; r == 0 && i < connections->file_count; i++) {
+        const struct external_file *file = &connections->files[i];
+
+        if (file->terminal && has_master(&files, file->terminal_number))
+            return error_set(error, "terminal-changed", 0,
+                             "/dev/pts/%ld was closed and opened again", file->terminal_number);
+    }
+    return r;
 }
 
 bool connections_replace_socket(const struct connections *connections, uint64_t inode)

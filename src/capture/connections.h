@@ -17,7 +17,8 @@ struct external_file {
     char *key;      /* CRIU's name for it: "tty[…]", "pipe:[…]", "socket:[…]" */
     char *dump_key; /* its name while it is saved, "unix[…]"; NULL: the same */
     bool terminal;
-    bool writes; /* the tree writes to it */
+    long terminal_number; /* N of /dev/pts/N */
+    bool writes;          /* the tree writes to it */
     /* the standard descriptor (0 to 2) of the root process that refers to it; -1: none */
     int stdio;
 };
@@ -35,6 +36,10 @@ struct connections {
  * with connections_done(). Error: "outside-files". */
 int connections_read(const struct capture_source *source, struct connections *ret_connections,
                      struct error *error);
+
+/* Checks that the external terminals that were found while the tree ran are still external now that
+ * it is frozen. Error: "terminal-changed". */
+int connections_check_terminals(const struct capture_source *source, struct error *error);
 
 /* Returns whether a restore replaces this socket, as it replaces pipes to other programs. */
 bool connections_replace_socket(const struct connections *connections, uint64_t inode);

@@ -165,6 +165,8 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
     if (r < 0)
         return r;
     r = check_fatal_signal(capture, error);
+    if (r == 0)
+        r = connections_check_terminals(&capture->source, error);
     if (r < 0)
         return r;
     /* CRIU 4.2 saves some timers wrongly, and can't restore some daemons and terminals. Correct the

@@ -43,7 +43,8 @@ bool capture_failure_is_transient(const struct capture *capture, const struct er
            error_is(error, "gpu-memory-changed") || error_is(error, "tcp-backlog") ||
            error_is(error, "tcp-busy") || error_is(error, "unix-backlog-data") ||
            error_is(error, "unix-backlog-closed") || error_is(error, "group-connection") ||
-           error_is(error, "proc-file") || error_is(error, "proc-file-restricted") ||
+           error_is(error, "terminal-changed") || error_is(error, "proc-file") ||
+           error_is(error, "proc-file-restricted") ||
            ((error_is(error, "nvidia-without-cuda") || error_is(error, "shared-memory-space") ||
              error_is(error, "vfork-parent")) &&
             /* all members of a group have to decide alike */
