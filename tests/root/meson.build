@@ -88,6 +88,17 @@ test(
 )
 
 test(
+  'busy',
+  python,
+  args: [harness, files('busy.py')],
+  depends: snapshotctl,
+  env: without_leak_checks,
+  suite: 'root',
+  protocol: 'tap',
+  timeout: 600,
+)
+
+test(
   'space',
   python,
   args: [harness, files('space.py')],
