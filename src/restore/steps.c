@@ -22,6 +22,8 @@
 #include "extra/attributes.h"
 #include "extra/remap.h"
 #include "extra/socket-options.h"
+#include "proc/ending.h"
+#include "proc/tree.h"
 #include "records/logs.h"
 #include "restore/files.h"
 #include "store/store.h"
@@ -227,6 +229,27 @@ static int finish_verification(struct restore *restore, struct error *error)
     return check_report(r, &report, error);
 }
 
+/* CRIU does not notice a process that is killed while it waits for Stasis, as by the OOM killer.
+ * It would wait for that process for ever. */
+static int check_none_was_killed(const struct restore *restore, pid_t namespace_pid,
+                                 struct error *error)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    int r = process_tree_read(namespace_pid ? namespace_pid : restore->plan.root, &tree, error);
+
+    for (size_t i = 0; r == 0 && i < tree.count; i++) {
+        const struct process *process = &tree.processes[i];
+        int inner = namespace_pid ? process->inner_pid : process->pid;
+        CLEANUP(free_ptr) char *image = text_format("mm-%d.img", inner);
+
+        /* A process that was saved as a zombie has no such image. */
+        if (faccessat(restore->images, image, F_OK, 0) == 0 && process_is_ending(process->pid))
+            return error_set(error, "restored-killed", 0,
+                             "Process %d of the snapshot was killed during the restore", inner);
+    }
+    return r;
+}
+
 int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_pid,
                                        const struct credentials *creator, struct error *error)
 {
@@ -264,6 +287,8 @@ int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_
         r = restore_link_sockets(restore, namespace_pid, creator, error);
     if (r == 0)
         r = restore_device_memory_find(restore, namespace_pid, error);
+    if (r == 0)
+        r = check_none_was_killed(restore, namespace_pid, error);
     phases_next(&restore->phases, restore->gpus.group.count ? "cuda" : "resume");
     return r;
 }

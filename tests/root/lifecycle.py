@@ -55,6 +55,10 @@ def refuse_slow_filters():
         raise OSError("no filter")
 
 
+def is_stopped(pid):
+    return "(stopped)" in read(f"/proc/{pid}/status")
+
+
 def start(product):
     workload = product.run("w", [], COUNT)
     wait_until(lambda: "ready" in workload.log.text(), "ready")
@@ -400,7 +404,7 @@ def killed_criu(product, fault, codes, *options):
     with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": f"{fault}:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
         try:
-            wait_until(lambda: "(stopped)" in read(f"/proc/{running.pid}/status"), "the end of the dump")
+            wait_until(lambda: is_stopped(running.pid), "the end of the dump")
             criu = next(pid for pid in tree(running.pid) if re.search("criu.*dump", arguments_of(pid)))
             os.kill(criu, signal.SIGKILL)
             yield
@@ -454,7 +458,7 @@ def stopped_checkpoint(product):
     with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": "capture-frozen:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
         try:
-            wait_until(lambda: "(stopped)" in read(f"/proc/{running.pid}/status"), "the end of the dump")
+            wait_until(lambda: is_stopped(running.pid), "the end of the dump")
             yield running
         finally:
             os.kill(running.pid, signal.SIGCONT)
@@ -472,6 +476,24 @@ def test_ctrl_z_does_not_keep_the_source_frozen(product):
     with stopped_checkpoint(product) as running:
         ignored = re.search(r"SigIgn:\s(\w+)", read(f"/proc/{running.pid}/status"))[1]
     equal(int(ignored, 16) >> signal.SIGTSTP - 1 & 1, 1)
+
+
+def test_a_process_is_killed_while_its_memory_is_restored(product):
+    workload = product.run("w", [], ["sh", "-c", "sleep 9871 & echo ready; wait"])
+    wait_until(lambda: any("9871" in arguments_of(pid).split("\0") for pid in tree(workload.pid)), "a child")
+    product.checkpoint("w")
+    with subprocess.Popen([SNAPSHOTCTL, "--root", product.root, "restore", "w", "--detach", "--timeout", "100"],
+                          env={**os.environ, "STASIS_FAULT": "restore-restored:stop"},
+                          stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
+        try:
+            wait_until(lambda: is_stopped(running.pid), "the restored processes")
+            restored = [pid for pid in all_pids() if product.root in " ".join(paths_of(pid))]
+            child, = (pid for pid in restored if read(f"/proc/{pid}/comm") == "sleep\n")
+            os.kill(child, signal.SIGKILL)
+        finally:
+            running.send_signal(signal.SIGCONT)
+        contains(running.communicate()[1], "code: restored-killed")
+    wait_until(lambda: not any(map(alive, restored)), "the end of all processes")
 
 
 WAITING_CLIENT = """
@@ -495,7 +517,7 @@ def test_a_connection_that_is_accepted_soon(product):
                           env={**os.environ, "STASIS_FAULT": "capture-check:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
         def has_stopped():
-            return "(stopped)" in read(f"/proc/{running.pid}/status") or running.poll() is not None
+            return is_stopped(running.pid) or running.poll() is not None
 
         try:
             wait_until(has_stopped, "the first attempt")
