@@ -478,6 +478,31 @@ def test_ctrl_z_does_not_keep_the_source_frozen(product):
     equal(int(ignored, 16) >> signal.SIGTSTP - 1 & 1, 1)
 
 
+HANDLER = """
+import signal, threading, time
+signal.signal(signal.SIGUSR1, lambda *_: print("handled", flush=True))
+threading.Thread(target=time.sleep, args=[1000]).start()
+print("ready", flush=True)
+while True:
+    time.sleep(0.1)
+"""
+
+
+def test_a_process_that_was_stopped_twice_keeps_its_signals(product):
+    workload = product.run("w", [], [sys.executable, "-c", HANDLER])
+    workload.wait_ready()
+    os.kill(workload.pid, signal.SIGSTOP)
+    wait_until(lambda: all(map(is_stopped, os.listdir(f"/proc/{workload.pid}/task"))), "a stopped process")
+    for number in signal.SIGUSR1, signal.SIGSTOP:
+        os.kill(workload.pid, number)
+    product.checkpoint("w", "--leave-running")
+    product.checkpoint("w")
+    workload = product.restore("w")
+    wait_until(lambda: is_stopped(workload.pid), "a stopped copy")
+    os.kill(workload.pid, signal.SIGCONT)
+    wait_until(lambda: "handled" in workload.log.text(), "the handler")
+
+
 def test_a_process_is_killed_while_its_memory_is_restored(product):
     workload = product.run("w", [], ["sh", "-c", "sleep 9871 & echo ready; wait"])
     wait_until(lambda: any("9871" in arguments_of(pid).split("\0") for pid in tree(workload.pid)), "a child")

@@ -22,6 +22,7 @@
 #include "criu/inside/injected.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/protection.h"
+#include "criu/inside/stop-signals.h"
 #include "criu/inside/undo-log.h"
 
 /* Restored threads leave CRIU's code by PTRACE_SYSCALL, and then CRIU detaches from one after the
@@ -110,7 +111,8 @@ EXPORTED long ptrace(enum __ptrace_request request, ...)
     undo_log_before_request(request, thread, address);
     if (r < 0)
         result = r;
-    else if (!breakpoints_replace_request(request, thread, address, data, &result))
+    else if (!stop_signals_replace_request(request, thread, &result) &&
+             !breakpoints_replace_request(request, thread, address, data, &result))
         result = syscall(SYS_ptrace, request, thread, address, peeks ? &word : data);
     if (result >= 0)
         undo_log_after_request(request, thread, address, data);
