@@ -504,21 +504,24 @@ def test_a_process_that_was_stopped_twice_keeps_its_signals(product):
 
 
 def test_a_process_is_killed_while_its_memory_is_restored(product):
-    workload = product.run("w", [], ["sh", "-c", "sleep 9871 & echo ready; wait"])
-    wait_until(lambda: any("9871" in arguments_of(pid).split("\0") for pid in tree(workload.pid)), "a child")
+    def children():
+        return [pid for pid in all_pids() if arguments_of(pid) == f"sleep\0{seconds}\0"]
+
+    seconds = 10**6 + os.getpid()  # no other process has this argument
+    product.run("w", [], ["sh", "-c", f"sleep {seconds} & wait"])
+    wait_until(children, "a child")
     product.checkpoint("w")
     with subprocess.Popen([SNAPSHOTCTL, "--root", product.root, "restore", "w", "--detach", "--timeout", "100"],
                           env={**os.environ, "STASIS_FAULT": "restore-restored:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
         try:
             wait_until(lambda: is_stopped(running.pid), "the restored processes")
-            restored = [pid for pid in all_pids() if product.root in " ".join(paths_of(pid))]
-            child, = (pid for pid in restored if read(f"/proc/{pid}/comm") == "sleep\n")
+            child, = children()
             os.kill(child, signal.SIGKILL)
         finally:
             running.send_signal(signal.SIGCONT)
         contains(running.communicate()[1], "code: restored-killed")
-    wait_until(lambda: not any(map(alive, restored)), "the end of all processes")
+    product.restore("w")
 
 
 WAITING_CLIENT = """
