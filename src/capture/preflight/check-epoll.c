@@ -110,7 +110,7 @@ static bool has_earlier_owner(const struct inspection *inspection, const struct 
     return false;
 }
 
-static bool is_listed(const struct watched_list *list, const struct watched *watched)
+static bool watched_list_has(const struct watched_list *list, const struct watched *watched)
 {
     for (size_t i = 0; i < list->count; i++) {
         if (list->files[i].fd == watched->fd && list->files[i].inode == watched->inode)
@@ -138,7 +138,8 @@ static struct watched_list find_closed_files(const struct inspected *inspected, 
             continue;
         watched.order = before.inode && before.fd == watched.fd ? before.order + 1 : 0;
         before = watched;
-        if ((!among || is_listed(among, &watched)) && !has_descriptor(inspected, epoll, &watched))
+        if ((!among || watched_list_has(among, &watched)) &&
+            !has_descriptor(inspected, epoll, &watched))
             closed.files[closed.count++] = watched;
     }
     return closed;
