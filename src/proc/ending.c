@@ -196,3 +196,13 @@ unsigned mount_namespace_kill(int proc, uint64_t mount_namespace, pid_t except)
     }
     return total;
 }
+
+uint64_t oom_kill_count(void)
+{
+    static const char key[] = "\noom_kill ";
+    CLEANUP(free_ptr) char *text = NULL;
+    const char *line =
+        file_read(AT_FDCWD, "/proc/vmstat", 1 << 20, &text, NULL) < 0 ? NULL : strstr(text, key);
+
+    return line ? parse_leading_number(line + strlen(key)) : 0;
+}

@@ -41,6 +41,10 @@ static inline bool process_runs(const struct process *process)
 /* The same as process_is_ending(), with a descriptor of a mounted /proc. */
 bool process_is_ending_at(int proc, pid_t pid);
 
+/* Returns how many processes the OOM killer has ended since the boot, in any control group
+ * (proc_vmstat(5)). 0 if that is unknown. */
+uint64_t oom_kill_count(void);
+
 /* Kills all processes in a mount namespace (given by its inode number) except the caller and
  * `except`, and waits up to ten seconds for them to end. `proc` is a descriptor of a /proc for the
  * caller's pid namespace. Returns how many processes the namespace had. */

@@ -485,6 +485,7 @@ int restore_run(const struct restore_request *request, struct restore_result *re
     interrupt_set_timeout(request->rehearsal ? 0 : request->options.timeout_seconds);
     r = restore_steps(&restore, &failure);
     interrupt_set_timeout(0);
+    restore_explain_failure(&restore.common, &failure);
     group_leave(STEAL_PTR(restore.common.group), &failure);
     if (r < 0) {
         supervisor_done(&restore.supervisor);

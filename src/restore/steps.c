@@ -45,6 +45,7 @@ int restore_open(struct restore *restore, struct error *error)
 
     if (r < 0)
         return r;
+    restore->oom_kills = oom_kill_count();
     r = store_materialize(options->store, options->reference, -1, &restore->snapshot, error);
     if (r < 0)
         return r;

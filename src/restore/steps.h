@@ -78,6 +78,7 @@ struct restore {
     char *logs_path;        /* path of `logs`; NULL: not created yet */
     pid_t helpers_after;    /* ids of CRIU and its helpers must be above this one */
     struct kept_files kept; /* files that were created for the processes */
+    uint64_t oom_kills;     /* oom_kill_count() at the beginning */
 };
 
 #define RESTORE_INIT   \
@@ -200,6 +201,9 @@ int restore_finish_gpus(struct restore *restore, int result, struct error *error
 /* Removes CRIU's logs after a success, and copies them before if the options request it
  * (logs.c). */
 void restore_remove_logs(const struct restore *restore);
+
+/* Changes the error to "restored-killed" if the OOM killer is its likely cause (failure.c). */
+void restore_explain_failure(const struct restore *restore, struct error *error);
 
 /* Keeps CRIU's logs after a failure, and adds their path to the message (logs.c). */
 void restore_keep_logs(const struct restore *restore, struct error *error);

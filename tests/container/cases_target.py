@@ -6,7 +6,7 @@ import subprocess
 
 import bed
 import machine
-from cases_shapes import COUNTER, start, usual
+from cases_shapes import COUNTER, start, usual, workload
 from lab import all_processes, tree_of
 
 from harness import equal, expect
@@ -93,9 +93,25 @@ def gpu_directories(case):
           "the mounted file")
 
 
+def too_little_memory(case):
+    source, _ = start(case, usual(case), "distroless", workload("big-memory"))
+    case.checkpoint_and_end(source)
+    target = case.target(usual(case), "distroless", workload("heap-stack"))
+    group = group_of(target, "memory")
+    # The second name is of version 2, and the others keep the memory out of swap.
+    limits = {"memory.limit_in_bytes": 48 << 20, "memory.max": 48 << 20, "memory.swappiness": 0,
+              "memory.swap.max": 0}
+    for name, value in limits.items():
+        if (group / name).exists():
+            (group / name).write_text(str(value))
+    answer = case.product.refused("restored-killed", "restore", "one", "--container-pid", target.pid)
+    expect("lack of memory" in answer.errors, f"the cause, seen {answer}")
+
+
 def cases():
     yield "target: its processors", processors
     yield "target: /dev/shm counts as its memory", shared_memory
     yield "target: its protection from the OOM killer", protection
+    yield "target: too little memory", too_little_memory
     yield "target: volumes in a tmpfs", volumes_in_tmpfs
     yield "target: directories of its GPUs in /proc", gpu_directories

@@ -30,11 +30,23 @@ void operation_note(struct operation *operation, const char *format, ...)
 /* Whether another attempt may succeed. */
 static bool is_temporary_code(const char *code)
 {
-    static const char *const codes[] = {
-        "criu-",          "cuda-",          "operation-lost", "agent-",        "checkpoint-running",
-        "disk-full",      "snapshot-write", "injected",       "vfork-parent",  "process-gone",
-        "file-locked",    "tcp-busy",       "group-failed",   "group-timeout", "group-connection",
-        "group-undecided"};
+    static const char *const codes[] = {"criu-",
+                                        "cuda-",
+                                        "operation-lost",
+                                        "agent-",
+                                        "checkpoint-running",
+                                        "disk-full",
+                                        "snapshot-write",
+                                        "injected",
+                                        "vfork-parent",
+                                        "process-gone",
+                                        "file-locked",
+                                        "tcp-busy",
+                                        "group-failed",
+                                        "group-timeout",
+                                        "group-connection",
+                                        "group-undecided",
+                                        "restored-killed"};
 
     for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
         if (text_starts_with(code, codes[i]))

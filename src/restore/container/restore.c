@@ -584,6 +584,7 @@ int container_restore_run(const struct container_restore_request *request,
     interrupt_set_timeout(request->rehearsal ? 0 : request->options.timeout_seconds);
     r = restore_steps(&restore, &failure);
     interrupt_set_timeout(0);
+    restore_explain_failure(&restore.common, &failure);
     if (r < 0 || request->rehearsal)
         undo_restore(&restore);
     group_leave(STEAL_PTR(restore.common.group), &failure);
