@@ -65,6 +65,17 @@ static int finish_restored_threads(long request, pid_t thread)
     return r;
 }
 
+/* A restored thread runs as soon as CRIU has detached from it, and may end other threads and
+ * processes that are still traced. That is the program's own doing, but CRIU would kill the whole
+ * tree for it. `number`: the errno of a PTRACE_DETACH, or 0. */
+static bool has_ended_after_restore(int number)
+{
+    static bool some_run;
+
+    some_run |= number == 0;
+    return number == ESRCH && some_run && !getenv(INSIDE_SAVES_VARIABLE);
+}
+
 /*
  * The kernel sends SIGCHLD to CRIU at each stop of a thread that it traces. CRIU's own handler
  * notices by that when CRIU's code in a process has crashed. Without the handler the signal has no
@@ -120,6 +131,8 @@ EXPORTED long ptrace(enum __ptrace_request request, ...)
         r = amx_after_request(request, thread, address, data);
     if (r == 0 && result >= 0)
         r = confinement_after_request(request, thread, address);
+    if (request == PTRACE_DETACH && has_ended_after_restore(r < 0 ? -r : result < 0 ? errno : 0))
+        return 0;
     if (r < 0) {
         errno = -r;
         return -1;
