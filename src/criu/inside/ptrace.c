@@ -122,7 +122,7 @@ EXPORTED long ptrace(enum __ptrace_request request, ...)
     undo_log_before_request(request, thread, address);
     if (r < 0)
         result = r;
-    else if (!stop_signals_replace_request(request, thread, &result) &&
+    else if (!stop_signals_replace_request(request, thread, data, &result) &&
              !breakpoints_replace_request(request, thread, address, data, &result))
         result = syscall(SYS_ptrace, request, thread, address, peeks ? &word : data);
     if (result >= 0)

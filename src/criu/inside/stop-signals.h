@@ -13,6 +13,6 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Has to see every request of ptrace(2). Makes it and returns true if it is the one described
- * above. `ret`: what ptrace(2) returns. */
-bool stop_signals_replace_request(long request, pid_t thread, long *ret);
+/* Has to see every request of ptrace(2). Makes it and returns true if it concerns such a
+ * process. `ret`: what ptrace(2) returns. */
+bool stop_signals_replace_request(long request, pid_t thread, void *data, long *ret);
