@@ -41,7 +41,7 @@ void remap_remove_ghosts(int images);
 
 /* CRIU creates missing directories above a deleted file while it restores that, and leaves them
  * behind. The first function lists them before the restore, each before the one above it. The
- * second removes those that are empty after it, and frees the list. `root`: open "/" of the
- * processes. */
+ * second removes those that are empty before the processes run, and frees the list. `root`: open
+ * "/" of the processes. */
 char **remap_missing_directories(int images, int root);
 void remap_remove_directories(char **directories, int root);

@@ -302,6 +302,14 @@ static int start_supervisor(struct workload_restore *restore, struct criu_sessio
     return r < 0 ? r : criu_session_open(receiver, &session, ret_session, error);
 }
 
+/* Once the processes run, a directory with such a name may be their own. */
+static void remove_directories_of_criu(struct workload_restore *restore)
+{
+    CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+    remap_remove_directories(STEAL_PTR(restore->directories), root);
+}
+
 /* CRIU restores the processes, and keeps them stopped until everything about them is right. */
 static int restore_processes(struct workload_restore *restore, struct criu_session *session,
                              pid_t *ret_root, struct error *error)
@@ -318,6 +326,10 @@ static int restore_processes(struct workload_restore *restore, struct criu_sessi
     r = restore_complete_stopped_processes(&restore->common, namespace_pid, NULL, error);
     if (r < 0 || request->rehearsal)
         return r;
+    r = criu_session_reach(session, CRIU_STOP_READY, NULL, error);
+    if (r < 0)
+        return r;
+    remove_directories_of_criu(restore);
     return criu_session_reach(session, CRIU_STOP_DONE, ret_root, error);
 }
 
@@ -385,7 +397,6 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
     struct restore *common = &restore->common;
     CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
     const json_t *remaps;
-    char **directories;
     int r;
 
     phases_next(&common->phases, "check");
@@ -425,7 +436,7 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
     if (r == 0)
         r = restore->request->rehearsal ? rehearsal_replace_files(common->images, error)
                                         : report_other_writers(restore, root, error);
-    directories = remap_missing_directories(common->images, root);
+    restore->directories = remap_missing_directories(common->images, root);
     if (r == 0)
         r = restore_workload(restore, error);
     if (r < 0)
@@ -435,7 +446,7 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
         remap_remove_ghosts(common->images);
         restore_remove_files(common, root);
     }
-    remap_remove_directories(directories, root);
+    remove_directories_of_criu(restore);
     /* Closing would not release the lock while a child has a copy of the descriptor. */
     if (common->lock >= 0)
         (void)flock(common->lock, LOCK_UN);

@@ -366,6 +366,7 @@ static int restore_processes_in_target(struct container_restore *restore,
     r = criu_session_reach(session, CRIU_STOP_READY, NULL, error);
     if (r < 0)
         return r;
+    remap_remove_directories(STEAL_PTR(restore->directories), restore->target.root);
     r = check_before_they_run(restore, error);
     if (r < 0 || restore->request->rehearsal)
         return r;
