@@ -579,8 +579,10 @@ static void capture_done(struct capture *capture)
                       .watchdog = LEAF_INIT,         \
                       .snapshot = {.images = -1, .stored = -1, .logs = -1}})
 
-static int capture_once(const struct capture_request *request, bool may_repeat,
-                        struct capture_result *ret_result, bool *ret_retry, struct error *error)
+/* `previous`: the error of the attempt before; empty in the first one. */
+static int capture_once(const struct capture_request *request, const struct error *previous,
+                        bool may_repeat, struct capture_result *ret_result, bool *ret_retry,
+                        struct error *error)
 {
     CLEANUP(capture_done) struct capture capture = CAPTURE_INIT(request);
     CLEANUP(error_done) struct error failure = ERROR_INIT;
@@ -588,6 +590,7 @@ static int capture_once(const struct capture_request *request, bool may_repeat,
     int r;
 
     phases_begin(&capture.phases, request->reporter);
+    capture.expects_connections = error_is(previous, "tcp-busy");
     r = capture_steps(&capture, &failure);
     if (r < 0) {
         capture_gpus_abort(&capture.gpus);
@@ -623,6 +626,7 @@ static int capture_once(const struct capture_request *request, bool may_repeat,
 int capture_run(const struct capture_request *request, struct capture_result *ret_result,
                 struct error *error)
 {
+    CLEANUP(error_done) struct error previous = ERROR_INIT;
     bool retry = true;
     int r = 0;
 
@@ -631,11 +635,10 @@ int capture_run(const struct capture_request *request, struct capture_result *re
 
         if (attempt > 1)
             clock_sleep_msec(RETRY_PAUSE_MSEC);
-        r = capture_once(request, attempt < CAPTURE_ATTEMPTS, ret_result, &retry, &failure);
-        if (retry)
-            error_done(&failure);
-        else
-            error_move(error, &failure);
+        r = capture_once(request, &previous, attempt < CAPTURE_ATTEMPTS, ret_result, &retry,
+                         &failure);
+        error_done(&previous);
+        error_move(retry ? &previous : error, &failure);
     }
     return r;
 }

@@ -20,6 +20,7 @@
 #include "capture/steps.h"
 #include "criu/images/open-descriptors.h"
 #include "criu/inside/fifos.h"
+#include "criu/sockets/image.h"
 #include "extra/socket-options.h"
 #include "proc/terminal-queue.h"
 
@@ -159,12 +160,42 @@ static int inspect_descriptor(struct descriptor_walk *walk, const struct open_de
     return socket_reading_add(walk->sockets, walk->owner, (int)open->descriptor, copy, error);
 }
 
+/* Refuses TCP connections that CRIU has saved, but that would not continue correctly. */
+static int check_saved_connections(const struct capture *capture,
+                                   const struct open_descriptors *descriptors, struct error *error)
+{
+    CLEANUP(saved_sockets_done) struct saved_sockets saved = SAVED_SOCKETS_INIT;
+    int r = capture->request->tcp == TCP_KEEP
+                ? saved_sockets_read(capture->snapshot.images, &saved, error)
+                : 0;
+
+    for (size_t i = 0; r == 0 && i < saved.count; i++) {
+        const struct saved_socket *socket = &saved.sockets[i];
+
+        if (socket->role != ROLE_INSIDE && socket->role != ROLE_FOREIGN)
+            continue;
+        /* CRIU ends the repair mode only of sockets that a restored process has open. */
+        if (!open_descriptors_first(descriptors, socket->entry->id))
+            return error_set(error, "tcp-in-message", 0,
+                             "The connection of port %u is being sent to another process",
+                             saved_inet(socket)->local_port);
+        /* The kernel has acknowledged whatever arrived since, which the copy would lack. */
+        if (socket->role == ROLE_FOREIGN && !capture->source.container &&
+            !capture_locks_network(capture))
+            return error_set(error, "tcp-busy", 0, "A first connection began on port %u",
+                             saved_inet(socket)->local_port);
+    }
+    return r;
+}
+
 static int walk_descriptors(struct descriptor_walk *walk, struct error *error)
 {
     int images = walk->capture->snapshot.images;
     CLEANUP(open_descriptors_done) struct open_descriptors descriptors = {0};
     int r = open_descriptors_read(images, &descriptors, error);
 
+    if (r == 0)
+        r = check_saved_connections(walk->capture, &descriptors, error);
     for (size_t i = 0; r == 0 && i < descriptors.count; i++) {
         const struct open_descriptor *open = &descriptors.by_file[i];
 

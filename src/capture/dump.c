@@ -67,11 +67,12 @@ int capture_start_criu(const struct capture *capture, int plugin, struct criu_se
 
 /* Connections of a container to other machines are closed in a restored copy, wherever it runs. So
  * they needn't be blocked meanwhile, unless they may lead to members of its group. */
-static bool needs_network_lock(const struct capture *capture)
+bool capture_locks_network(const struct capture *capture)
 {
     const struct capture_source *source = &capture->source;
 
-    return capture->request->tcp == TCP_KEEP && source->connections.tcp_outside &&
+    return capture->request->tcp == TCP_KEEP &&
+           (source->connections.tcp_outside || capture->expects_connections) &&
            (!source->container || capture->request->group);
 }
 
@@ -88,7 +89,7 @@ int capture_request_dump(const struct capture *capture, struct criu_session *ses
         .leave_running = request->leave_running,
         .shell_job = (source->namespace_pid ? root->inner_sid : root->sid) != pid,
         .tcp = request->tcp,
-        .network_lock = needs_network_lock(capture) ? NETWORK_LOCK_NFT : NETWORK_LOCK_NONE,
+        .network_lock = capture_locks_network(capture) ? NETWORK_LOCK_NFT : NETWORK_LOCK_NONE,
         .skip_in_flight = request->skip_in_flight,
         .ghost_limit = capture_ghost_limit(request),
         .timeout_seconds = capture_timeout(request),

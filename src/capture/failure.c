@@ -41,10 +41,10 @@ bool capture_failure_is_transient(const struct capture *capture, const struct er
         return false;
     return error_is(error, "cuda-thread-blocked") || error_is(error, "cuda-plugin-failed") ||
            error_is(error, "gpu-memory-changed") || error_is(error, "tcp-backlog") ||
-           error_is(error, "tcp-busy") || error_is(error, "unix-backlog-data") ||
-           error_is(error, "unix-backlog-closed") || error_is(error, "group-connection") ||
-           error_is(error, "terminal-changed") || error_is(error, "proc-file") ||
-           error_is(error, "proc-file-restricted") ||
+           error_is(error, "tcp-busy") || error_is(error, "tcp-in-message") ||
+           error_is(error, "unix-backlog-data") || error_is(error, "unix-backlog-closed") ||
+           error_is(error, "group-connection") || error_is(error, "terminal-changed") ||
+           error_is(error, "proc-file") || error_is(error, "proc-file-restricted") ||
            ((error_is(error, "nvidia-without-cuda") || error_is(error, "shared-memory-space") ||
              error_is(error, "vfork-parent")) &&
             /* all members of a group have to decide alike */

@@ -56,6 +56,7 @@ struct capture {
     struct criu_installation criu;
     struct leaf watchdog;      /* until the source continues or ends (workload/watchdog.h) */
     json_t *environment_names; /* of the main process (capture/environment.h), or NULL */
+    bool expects_connections;  /* an earlier attempt failed because of a busy connection */
     /* when the tree was frozen, or when its device memory was blocked before (clock_now_usec()) */
     uint64_t frozen_at;
     double frozen_seconds; /* time until its processes continued or ended */
@@ -63,6 +64,9 @@ struct capture {
 
 /* Minimum speed in bytes per microsecond. A slower capture counts as stuck. */
 enum { CAPTURE_SLOWEST_COPY = 32 };
+
+/* Returns whether CRIU blocks the connections of the tree while it is frozen (dump.c). */
+bool capture_locks_network(const struct capture *capture);
 
 /* Returns the limit in seconds for a capture, or its default. */
 unsigned capture_timeout(const struct capture_request *request);

@@ -42,6 +42,7 @@ static bool is_temporary_code(const char *code)
                                         "process-gone",
                                         "file-locked",
                                         "tcp-busy",
+                                        "tcp-in-message",
                                         "group-failed",
                                         "group-timeout",
                                         "group-connection",
