@@ -33,20 +33,34 @@ static bool process_ends_soon(const struct process_tree *tree)
     return false;
 }
 
+static bool has_one_of_codes(const struct error *error, const char *const *codes)
+{
+    while (*codes && !error_is(error, *codes))
+        codes++;
+    return *codes != NULL;
+}
+
 bool capture_failure_is_transient(const struct capture *capture, const struct error *error)
 {
+    static const char *const passing[] = {"cuda-plugin-failed",  "cuda-thread-blocked",
+                                          "gpu-memory-changed",  "group-connection",
+                                          "proc-file",           "proc-file-restricted",
+                                          "tcp-backlog",         "tcp-busy",
+                                          "tcp-in-message",      "terminal-changed",
+                                          "unix-backlog-closed", "unix-backlog-data",
+                                          "unix-peer-outside",   NULL};
+    /* These are also seen in a process that is just starting or ending. */
+    static const char *const of_short_processes[] = {"nvidia-without-cuda", "shared-memory-space",
+                                                     "thread-leader-ended", "thread-private",
+                                                     "vfork-parent",        NULL};
+
     /* Returning the GPU memory to the source can fail although the snapshot is published. Another
      * attempt would then create a second snapshot. */
     if (snapshot_writer_is_published(capture->snapshot.writer))
         return false;
-    return error_is(error, "cuda-thread-blocked") || error_is(error, "cuda-plugin-failed") ||
-           error_is(error, "gpu-memory-changed") || error_is(error, "tcp-backlog") ||
-           error_is(error, "tcp-busy") || error_is(error, "tcp-in-message") ||
-           error_is(error, "unix-backlog-data") || error_is(error, "unix-backlog-closed") ||
-           error_is(error, "group-connection") || error_is(error, "terminal-changed") ||
-           error_is(error, "proc-file") || error_is(error, "proc-file-restricted") ||
-           ((error_is(error, "nvidia-without-cuda") || error_is(error, "shared-memory-space") ||
-             error_is(error, "vfork-parent")) &&
-            /* all members of a group have to decide alike */
-            (capture->request->group || process_ends_soon(&capture->source.tree)));
+    if (has_one_of_codes(error, passing))
+        return true;
+    /* All members of a group have to decide alike. */
+    return has_one_of_codes(error, of_short_processes) &&
+           (capture->request->group || process_ends_soon(&capture->source.tree));
 }
