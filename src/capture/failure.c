@@ -42,13 +42,21 @@ static bool has_one_of_codes(const struct error *error, const char *const *codes
 
 bool capture_failure_is_transient(const struct capture *capture, const struct error *error)
 {
-    static const char *const passing[] = {"cuda-plugin-failed",  "cuda-thread-blocked",
-                                          "gpu-memory-changed",  "group-connection",
-                                          "proc-file",           "proc-file-restricted",
-                                          "tcp-backlog",         "tcp-busy",
-                                          "tcp-in-message",      "terminal-changed",
-                                          "unix-backlog-closed", "unix-backlog-data",
-                                          "unix-peer-outside",   NULL};
+    static const char *const passing[] = {"cuda-plugin-failed",
+                                          "cuda-thread-blocked",
+                                          "gpu-memory-changed",
+                                          "group-connection",
+                                          "proc-file",
+                                          "proc-file-restricted",
+                                          "tcp-backlog",
+                                          "tcp-busy",
+                                          "tcp-in-message",
+                                          "terminal-changed",
+                                          "tree-unsettled",
+                                          "unix-backlog-closed",
+                                          "unix-backlog-data",
+                                          "unix-peer-outside",
+                                          NULL};
     /* These are also seen in a process that is just starting or ending. */
     static const char *const of_short_processes[] = {"nvidia-without-cuda", "shared-memory-space",
                                                      "thread-leader-ended", "thread-private",
