@@ -99,6 +99,30 @@ def children():
     subprocess.run(["sh", "-c", "echo | cat"], stdout=subprocess.PIPE, check=True)
 
 
+def ending_threads():
+    """A child ends its threads at once if its time has passed during a checkpoint."""
+    child = os.fork()
+    if child == 0:
+        for _ in range(16):
+            libc.pthread_create(ctypes.byref(ctypes.c_ulong()), None, libc.pause, None)
+        libc.usleep(20000)
+        os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0
+
+
+def removed_directory():
+    """The name of the directory is used again right after a restore."""
+    path = f"{directory}/{threading.get_ident()}"
+    os.mkdir(path)
+    with open(path + "/file", "wb"):
+        os.unlink(path + "/file")
+        os.rmdir(path)
+        time.sleep(0.05)
+    os.mkdir(path)
+    time.sleep(0.02)
+    os.rmdir(path)
+
+
 def watches():
     inotify = libc.inotify_init1(os.O_CLOEXEC)
     libc.inotify_add_watch(inotify, directory.encode(), 0x400)  # IN_DELETE_SELF

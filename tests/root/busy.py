@@ -23,7 +23,8 @@ def test_not_refused(kinds):
 
 
 @pytest.mark.parametrize("kinds, rounds", [
-    ("terminals", 12), ("watched_sockets,unix_connections,temporary_files,shared_memory,watches,threads", 4)])
+    ("terminals", 12), ("ending_threads", 8), ("removed_directory", 6),
+    ("watched_sockets,unix_connections,temporary_files,shared_memory,watches,threads", 4)])
 def test_restored(kinds, rounds):
     with Case(WORKLOAD, kinds) as case:
         case.start()

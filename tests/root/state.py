@@ -235,6 +235,7 @@ ROWS = [
     ("second_thread_landlock", lost),
     ("privileged_landlock", lost),
     ("option_in_flight", lost),
+    ("connection_in_flight", refused, "tcp-in-message"),
     ("fast_open_key", lost),
     ("security_label", lost),
     ("start_time", lost),

@@ -179,6 +179,13 @@ def segment_size(_):
     return size_after_sending
 
 
+def connection_in_flight(_):
+    server, pair = socket.create_server(("127.0.0.1", 0)), socket.socketpair()
+    KEPT.extend([server, pair, socket.create_connection(server.getsockname())])
+    with server.accept()[0] as connection:
+        socket.send_fds(pair[0], [b"!"], [connection.fileno()])
+
+
 def waiting_client(_):
     KEPT.append(socket.create_server(("127.0.0.1", 0)))
     socket.create_connection(KEPT[0].getsockname()).close()
