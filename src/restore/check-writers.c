@@ -27,8 +27,10 @@
 #include "restore/workload.h"
 
 /* A machine can have a million open files. The copies are usually the newest processes, which are
- * looked at first. */
-enum { SEARCH_USEC = 100000, ANCESTORS_MAXIMUM = 16 };
+ * looked at first. The limit is processor time, or a busy machine would leave none. */
+static const double search_seconds = 0.1;
+
+enum { ANCESTORS_MAXIMUM = 16 };
 
 struct written_file {
     char *name;
@@ -228,7 +230,7 @@ int restore_check_writers(const struct restore *restore,
     CLEANUP(written_files_done) struct written_files written = {0};
     CLEANUP(free_ptr) pid_t *pids = NULL;
     const struct written_file *shared = NULL;
-    uint64_t deadline = clock_now_usec() + SEARCH_USEC;
+    double deadline = clock_thread_seconds() + search_seconds;
     size_t count = 0;
     int r = list_written_files(restore, present, &written, error);
 
@@ -238,7 +240,7 @@ int restore_check_writers(const struct restore *restore,
     if (r < 0)
         return r;
     /* The newest processes come first, because a copy is usually one of them. */
-    while (!shared && count > 0 && clock_now_usec() < deadline) {
+    while (!shared && count > 0 && clock_thread_seconds() < deadline) {
         shared = find_shared_file(pids[--count], &written);
         if (!shared && written.may_be_mapped)
             shared = find_shared_mapping(pids[count], &written);
