@@ -196,7 +196,7 @@ static int read_stable_descriptor(int directory, pid_t fd, struct descriptor *re
 
     (void)snprintf(path, sizeof path, "fd/%d", (int)fd);
     for (int attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
-        struct descriptor descriptor;
+        struct descriptor descriptor = {.target = NULL};
         int r = read_descriptor(directory, fd, &descriptor);
         ssize_t n;
 
