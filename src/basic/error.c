@@ -64,6 +64,13 @@ bool error_is(const struct error *error, const char *code)
     return error->code && strcmp(error->code, code) == 0;
 }
 
+bool error_is_one_of(const struct error *error, const char *const *codes)
+{
+    while (*codes && !error_is(error, *codes))
+        codes++;
+    return *codes != NULL;
+}
+
 void error_done(struct error *error)
 {
     if (!error)

@@ -35,5 +35,8 @@ void error_move(struct error *to, struct error *from);
 /* Whether the recorded error has this code. */
 bool error_is(const struct error *error, const char *code);
 
+/* Whether it has one of these codes. The list ends with NULL. */
+bool error_is_one_of(const struct error *error, const char *const *codes);
+
 /* Frees the message and makes the error empty again. NULL is allowed. */
 void error_done(struct error *error);

@@ -33,13 +33,6 @@ static bool process_ends_soon(const struct process_tree *tree)
     return false;
 }
 
-static bool has_one_of_codes(const struct error *error, const char *const *codes)
-{
-    while (*codes && !error_is(error, *codes))
-        codes++;
-    return *codes != NULL;
-}
-
 bool capture_failure_is_transient(const struct capture *capture, const struct error *error)
 {
     static const char *const passing[] = {"cuda-plugin-failed",
@@ -66,9 +59,9 @@ bool capture_failure_is_transient(const struct capture *capture, const struct er
      * attempt would then create a second snapshot. */
     if (snapshot_writer_is_published(capture->snapshot.writer))
         return false;
-    if (has_one_of_codes(error, passing))
+    if (error_is_one_of(error, passing))
         return true;
     /* All members of a group have to decide alike. */
-    return has_one_of_codes(error, of_short_processes) &&
+    return error_is_one_of(error, of_short_processes) &&
            (capture->request->group || process_ends_soon(&capture->source.tree));
 }

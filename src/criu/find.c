@@ -115,14 +115,11 @@ static int find_trial(const char *path, const char *key)
 /* Whether a trial has failed for a reason that lies neither in CRIU nor in the kernel. */
 static bool may_pass_later(const struct error *error)
 {
-    static const char *const codes[] = {"interrupted",   "system",     "disk-full",
-                                        "out-of-memory", "criu-start", "freeze-timeout"};
+    static const char *const codes[] = {
+        "interrupted", "system",         "disk-full", "out-of-memory",
+        "criu-start",  "freeze-timeout", NULL};
 
-    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
-        if (error_is(error, codes[i]))
-            return true;
-    }
-    return false;
+    return error_is_one_of(error, codes);
 }
 
 /* Without `again`, a CRIU that has failed before counts as missing (-ENOENT). */

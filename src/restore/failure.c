@@ -6,15 +6,14 @@
 
 void restore_explain_failure(const struct restore *restore, struct error *error)
 {
-    static const char *const symptoms[] = {"criu-died",      "criu-failed",  "helper-died",
-                                           "memory-refused", "process-gone", "restored-killed"};
+    static const char *const symptoms[] = {
+        "criu-died",    "criu-failed",     "helper-died", "memory-refused",
+        "process-gone", "restored-killed", NULL};
 
-    for (size_t i = 0; i < sizeof symptoms / sizeof symptoms[0]; i++) {
-        if (restore->snapshot && error_is(error, symptoms[i]) &&
-            oom_kill_count() > restore->oom_kills) {
-            error->code = "restored-killed";
-            (void)error_wrap(error, 0, "The kernel killed a process for lack of memory");
-            return;
-        }
-    }
+    /* Without a snapshot, the restore may have failed before it read the count. */
+    if (!restore->snapshot || !error_is_one_of(error, symptoms) ||
+        oom_kill_count() <= restore->oom_kills)
+        return;
+    error->code = "restored-killed";
+    (void)error_wrap(error, 0, "The kernel killed a process for lack of memory");
 }
