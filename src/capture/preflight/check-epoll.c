@@ -151,12 +151,14 @@ static void check_epoll(struct inspection *inspection, const struct inspected *i
 {
     struct watched_list closed = find_closed_files(inspected, epoll, NULL);
 
+    if (closed.count == 0 || has_earlier_owner(inspection, inspected, epoll))
+        return;
     for (int round = 1; round < CHECK_ROUNDS && closed.count > 0; round++) {
         const struct watched_list before = closed;
 
         closed = find_closed_files(inspected, epoll, &before);
     }
-    if (closed.count > 0 && !has_earlier_owner(inspection, inspected, epoll))
+    if (closed.count > 0)
         finding_add(inspection, "epoll-closed-file", PREFLIGHT_REFUSE, inspected->process, NULL,
                     "its epoll descriptor %d watches a file that was its descriptor %u and that "
                     "only another process still has open",
