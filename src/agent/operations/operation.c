@@ -43,6 +43,7 @@ static bool is_temporary_code(const char *code)
                                         "file-locked",
                                         "tcp-busy",
                                         "tcp-in-message",
+                                        "tree-unsettled",
                                         "group-failed",
                                         "group-timeout",
                                         "group-connection",
