@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <pthread.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -20,10 +21,19 @@
 #include "copy/helper.h"
 #include "fixture.h"
 
-static void keep_total(void *context, uint64_t done, uint64_t total)
+struct seen_progress {
+    uint64_t done, total;
+    pthread_t thread;
+};
+
+static void check_progress(void *context, uint64_t done, uint64_t total)
 {
-    assert_true(done <= total);
-    *(uint64_t *)context = total;
+    struct seen_progress *seen = context;
+
+    assert_true(done >= seen->done && done <= total);
+    assert_true(pthread_equal(pthread_self(), seen->thread));
+    seen->done = done;
+    seen->total = total;
 }
 
 static int helper_reports(void *context, const struct progress *progress, struct error *error)
@@ -63,15 +73,15 @@ static int helper_waits(void *context, const struct progress *progress, struct e
 
 static void test_helper(void **state)
 {
-    uint64_t total = 0;
-    struct progress progress = {.update = keep_total, .context = &total};
+    struct seen_progress seen = {.thread = pthread_self()};
+    struct progress progress = {.update = check_progress, .context = &seen};
     struct error error = ERROR_INIT;
     int *shared = helper_memory(sizeof *shared);
 
     (void)state;
     assert_int_equal(helper_run(helper_reports, shared, &progress, NULL), 7);
     assert_int_equal(*shared, 42);
-    assert_int_equal(total, 100);
+    assert_int_equal(seen.total, 100);
     assert_int_equal(helper_run(helper_fails, NULL, NULL, &error), -ENOSPC);
     assert_true(error_is(&error, "disk-full"));
     assert_int_equal(error.number, ENOSPC);
