@@ -8,7 +8,6 @@ import os
 import select
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
@@ -93,10 +92,6 @@ def threads():
     thread = threading.Thread(target=pause)
     thread.start()
     thread.join()
-
-
-def children():
-    subprocess.run(["sh", "-c", "echo | cat"], stdout=subprocess.PIPE, check=True)
 
 
 def ending_threads():
