@@ -33,6 +33,10 @@ struct container_restore_request {
     /* path of a file in the target that says "restored" before any restored process runs; or
      * NULL */
     const char *marker;
+    /* An open file that the caller has locked with flock(2); NULL: none. It is not empty from the
+     * first change to the target's files until the restore has succeeded or is completely undone.
+     * The lock lasts until then, also if this process is killed. */
+    const int *progress_file;
 };
 
 struct container_restore_result {
