@@ -18,6 +18,7 @@
 static const char *const role_names[] = {
     [MOUNT_ROOT] = "root",       [MOUNT_KERNEL] = "kernel", [MOUNT_MASK] = "mask",
     [MOUNT_DEVICES] = "devices", [MOUNT_MEMORY] = "memory", [MOUNT_VOLUME] = "volume",
+    [MOUNT_HOOK] = "hook",
 };
 
 const char *mount_role_name(enum mount_role role)
@@ -106,6 +107,14 @@ static int read_outside_mounts(pid_t pid, struct outside_mounts *outside, struct
     return r == 0 && starter > 0 ? mount_table_read(starter, &outside->starter, error) : r;
 }
 
+bool container_is_toolkit_tmpfs(const char *point)
+{
+    /* The hook follows a link /run in the image, so only the last name is certain. */
+    const char *name = strrchr(point, '/');
+
+    return name && text_starts_with(name, "/nvidia-ctk-hook");
+}
+
 static enum mount_role classify_mount(const struct mount *mount,
                                       const struct outside_mounts *outside)
 {
@@ -123,7 +132,7 @@ static enum mount_role classify_mount(const struct mount *mount,
         return MOUNT_DEVICES;
     if (text_equal(mount->type, "tmpfs") && text_equal(mount->root, "/") &&
         !has_device(&outside->ours, mount->device) && !has_device(&outside->starter, mount->device))
-        return MOUNT_MEMORY;
+        return container_is_toolkit_tmpfs(mount->point) ? MOUNT_HOOK : MOUNT_MEMORY;
     return MOUNT_VOLUME;
 }
 

@@ -24,6 +24,7 @@ enum mount_role {
     MOUNT_DEVICES, /* /dev, and device nodes mounted in it */
     MOUNT_MEMORY,  /* a tmpfs of the container: its contents are saved */
     MOUNT_VOLUME,  /* a volume: never saved, must exist at a restore */
+    MOUNT_HOOK,    /* a tmpfs of a hook of the runtime: every container has its own, or none */
 };
 
 struct container_view {
@@ -76,6 +77,10 @@ int container_open_directory(const struct container_view *view, const char *path
 
 /* Removes a file by its path in the container, if it exists. */
 void container_unlink(int root, const char *path);
+
+/* Returns whether a path is one on which a hook of NVIDIA's container toolkit mounts a tmpfs. It
+ * has another name in each container. */
+bool container_is_toolkit_tmpfs(const char *point);
 
 /* Returns "root", "memory" and so on. */
 const char *mount_role_name(enum mount_role role);

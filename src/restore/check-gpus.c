@@ -7,6 +7,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/json-member.h"
 #include "basic/text.h"
 #include "cuda/device-map.h"
 #include "cuda/devices.h"
@@ -157,6 +158,24 @@ static int check_peer_access(const json_t *cuda, const struct cuda_device_map *m
     return 0;
 }
 
+int restore_refuse_driver(const char *saved, const char *present, struct error *error)
+{
+    return error_set(error, "driver-differs", 0,
+                     "The snapshot was taken with the NVIDIA driver %s, but the target has %s",
+                     saved, present);
+}
+
+/* Without NVIDIA's management library, a version is empty. */
+static int compare_driver(const json_t *cuda, const struct cuda_devices *present,
+                          struct error *error)
+{
+    const char *saved = json_member_text(cuda, "driver");
+
+    if (!*saved || !*present->driver_version || text_equal(saved, present->driver_version))
+        return 0;
+    return restore_refuse_driver(saved, present->driver_version, error);
+}
+
 /* Chooses GPUs and checks their free memory. Returns -ENOSPC if a GPU has too little. */
 static int choose_fitting_gpus(const json_t *cuda, const char *wanted,
                                const struct restore_gpu_limits *limits,
@@ -167,6 +186,8 @@ static int choose_fitting_gpus(const json_t *cuda, const char *wanted,
     CLEANUP(free_ptr) struct cuda_devices *present = allocate(sizeof *present);
     int r = cuda_devices_probe(present, error);
 
+    if (r == 0 && limits->same_driver)
+        r = compare_driver(cuda, present, error);
     if (r == 0 && limits->devices >= 0)
         cuda_devices_limit(present, limits->devices, limits->visible);
     if (r == 0)

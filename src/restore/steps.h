@@ -132,7 +132,11 @@ int restore_read_gpus(struct restore *restore, struct error *error);
 struct restore_gpu_limits {
     int devices;         /* its /dev, or -1: the processes may use all GPUs of the machine */
     const char *visible; /* its NVIDIA_VISIBLE_DEVICES, or NULL */
+    bool same_driver;    /* the machine must have the driver build of the checkpoint */
 };
+
+/* Sets the error "driver-differs", with the versions of the snapshot and of the target. */
+int restore_refuse_driver(const char *saved, const char *present, struct error *error);
 
 #define RESTORE_ALL_GPUS (&(const struct restore_gpu_limits){.devices = -1})
 

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "basic/cleanup.h"
+#include "basic/file.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "proc/terminals.h"
@@ -26,10 +27,26 @@ static void append_point(struct buffer *points, const char *point)
     (void)buffer_printf(points, "%s%s", points->length ? ", " : "", point);
 }
 
+/* Returns whether the processes have mapped a file that was mounted by itself, and that the target
+ * doesn't have in its image or on another mount either. */
+static bool lacks_mapped_file(const struct container_restore *restore, const char *point)
+{
+    const json_t *opened = json_object_get(snapshot_manifest(restore->common.snapshot), "opened");
+
+    for (size_t i = 0; i < json_array_size(opened); i++) {
+        if (text_equal(json_member_text(json_array_get(opened, i), "path"), point)) {
+            CLEANUP(close_fd) int file = file_open_in_root(restore->target.root, point, O_PATH, 0);
+
+            return file == -ENOENT;
+        }
+    }
+    return false;
+}
+
 /* Checks for volumes that the target lacks. One with open files is required. Without one of the
  * others the restore would work, but the processes would miss their data and write to a directory
- * that ends with the target. Single files and credentials in /run/secrets only get a note, because
- * they differ between runtimes. */
+ * that ends with the target. Unused single files and credentials in /run/secrets only get a note,
+ * because they differ between runtimes. */
 static int check_mounts(const struct container_restore *restore, struct error *error)
 {
     const json_t *mounts = json_object_get(restore->common.plan.container, "mounts");
@@ -43,7 +60,7 @@ static int check_mounts(const struct container_restore *restore, struct error *e
         if (!text_equal(json_member_text(entry, "role"), "volume") ||
             find_mount_at(&restore->target, point))
             continue;
-        if (json_is_true(json_object_get(entry, "used"))) {
+        if (json_is_true(json_object_get(entry, "used")) || lacks_mapped_file(restore, point)) {
             append_point(&used, point);
         } else if (!restore->request->any_volumes &&
                    json_is_true(json_object_get(entry, "directory")) &&

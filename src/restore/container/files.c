@@ -144,7 +144,8 @@ static bool covers_kernel_files(const struct container_restore *restore, const c
         const char *other = target->mounts.mounts[i].point;
 
         if (strncmp(other, point, length) == 0 && (other[length] == '/' || other[length] == 0) &&
-            target->roles[i] != MOUNT_MEMORY && target->roles[i] != MOUNT_VOLUME)
+            target->roles[i] != MOUNT_MEMORY && target->roles[i] != MOUNT_VOLUME &&
+            target->roles[i] != MOUNT_HOOK)
             return true;
     }
     return false;

@@ -18,6 +18,7 @@
 #include "basic/fault.h"
 #include "basic/file.h"
 #include "basic/interrupt.h"
+#include "basic/json-member.h"
 #include "basic/lock.h"
 #include "basic/text.h"
 #include "container/own.h"
@@ -120,9 +121,12 @@ static int check_gpus(struct container_restore *restore, struct error *error)
 {
     CLEANUP(close_fd) int devices = container_open_directory(&restore->target, "/dev");
     CLEANUP(free_ptr) char *environment = NULL;
-    struct restore_gpu_limits limits = {.devices = devices};
+    struct restore_gpu_limits limits = {.devices = devices, .same_driver = true};
     size_t length = 0;
+    int r = target_check_driver(restore, error);
 
+    if (r < 0)
+        return r;
     if (file_read(restore->target.process, "environ", ENVIRONMENT_MAXIMUM, &environment, &length) ==
         0)
         limits.visible = process_find_variable(environment, length, "NVIDIA_VISIBLE_DEVICES");
@@ -150,6 +154,21 @@ static int wait_for_others(const struct container_restore *restore, struct error
     return lock_wait(restore->target.process, error);
 }
 
+/* Snapshots of earlier versions contain the tmpfs of NVIDIA's toolkit. The target has its own. */
+static void forget_toolkit_tmpfs(struct container_restore *restore)
+{
+    const json_t *saved = json_object_get(restore->common.plan.container, "memory");
+    json_t *memory = json_array();
+
+    for (size_t i = 0; i < json_array_size(saved); i++) {
+        if (!container_is_toolkit_tmpfs(json_member_text(json_array_get(saved, i), "point")))
+            (void)json_array_append(memory, json_array_get(saved, i));
+    }
+    restore->source = json_deep_copy(restore->common.plan.container);
+    (void)json_object_set_new(restore->source, "memory", memory);
+    restore->common.plan.container = restore->source;
+}
+
 /* Opens the snapshot and checks it against the target. Nothing has been changed so far. */
 static int check_snapshot(struct container_restore *restore, struct error *error)
 {
@@ -168,6 +187,7 @@ static int check_snapshot(struct container_restore *restore, struct error *error
     if (!common->plan.container)
         return error_set(error, "not-a-container", 0, "Snapshot %s was not taken of a container",
                          snapshot_id(common->snapshot));
+    forget_toolkit_tmpfs(restore);
     r = restore_choose_tcp(common, error);
     if (r < 0)
         return r;
@@ -557,6 +577,7 @@ static void container_restore_done(struct container_restore *restore)
     close_fd(&restore->criu_receiver);
     close_fd(&restore->criu_sender);
     restore_done(&restore->common);
+    json_decref(restore->source);
 }
 
 int container_restore_run(const struct container_restore_request *request,

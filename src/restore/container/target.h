@@ -46,6 +46,7 @@ struct target_marker {
 struct container_restore {
     struct restore common;
     const struct container_restore_request *request;
+    json_t *source; /* owns `common.plan.container` */
     struct container_view target;
     struct authority authority; /* rights of the target */
     int user_namespace;         /* open user namespace of the target; -1: ours */
@@ -68,6 +69,10 @@ struct container_restore {
 /* Compares the source container with the target, and changes nothing (check.c). Errors:
  * "mount-missing", "volume-missing", "target-terminal". */
 int target_check(const struct container_restore *restore, struct error *error);
+
+/* Checks that the target has the build of the GPU driver whose libraries the snapshot needs
+ * (check-driver.c). Error: "driver-differs". */
+int target_check_driver(const struct container_restore *restore, struct error *error);
 
 /* Reads the rights of the target (authority.c). Error: "seccomp-unreadable". */
 int target_read_authority(struct container_restore *restore, struct error *error);

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A runtime mounts the libraries of the node's GPU driver into a container, with the driver's
+ * version in their names: libcuda.so.580.65.06. Processes that have mapped one can only be restored
+ * where the same file is, whether they have CUDA state or not.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "basic/cleanup.h"
+#include "basic/file.h"
+#include "basic/json-build.h"
+#include "basic/json-member.h"
+#include "basic/name-list.h"
+#include "basic/text.h"
+#include "restore/container/target.h"
+
+/* Returns the driver's version at the end of a library's name, or NULL for any other name. */
+static const char *find_driver_version(const char *name)
+{
+    const char *ending = strstr(name, ".so."), *version = ending ? ending + strlen(".so.") : "";
+
+    if (!text_starts_with(name, "libcuda.so.") && !text_starts_with(name, "libnvidia-"))
+        return NULL;
+    /* Links and some libraries have a version of their own, which begins with one or two digits. */
+    return strspn(version, "0123456789") >= 3 && strchr(version, '.') ? version : NULL;
+}
+
+/* An image may have an empty file where a library was mounted while it was built. */
+static bool has_contents(int directory, const char *name)
+{
+    struct stat st;
+
+    return fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size > 0;
+}
+
+/* Fails if `path` is a library of the driver, and the target has it only in another version. */
+static int compare_driver_library(const struct container_view *target, const char *path,
+                                  struct error *error)
+{
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+    const char *version = find_driver_version(name);
+    CLEANUP(free_ptr) char *parent = text_format("%.*s", (int)(name - path), path);
+    CLEANUP(close_fd) int directory = version ? container_open_directory(target, parent) : -1;
+    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+
+    if (directory < 0 || has_contents(directory, name) || name_list_read(directory, &list) < 0)
+        return 0;
+    for (size_t i = 0; i < list.count; i++) {
+        const char *other = find_driver_version(list.names[i]);
+
+        if (other && strncmp(list.names[i], name, (size_t)(version - name)) == 0 &&
+            has_contents(directory, list.names[i]))
+            return restore_refuse_driver(version, other, error);
+    }
+    return 0;
+}
+
+/* Returns whether the snapshot would replace the target's links to its driver by those of the
+ * source. The next program that uses CUDA would then find no library. */
+static bool replaces_driver_links(const struct container_restore *restore)
+{
+    const json_t *rootfs = json_object_get(restore->common.plan.container, "rootfs");
+
+    return json_is_object(rootfs) && !json_is_true(json_object_get(rootfs, "without_runtime")) &&
+           credentials_reach_all_files(&restore->authority.credentials);
+}
+
+static int compare_driver_libraries(const struct container_view *target, const json_t *list,
+                                    const char *member, struct error *error)
+{
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < json_array_size(list); i++) {
+        CLEANUP(free_ptr)
+        char *path = json_read_name(json_object_get(json_array_get(list, i), member));
+
+        r = path ? compare_driver_library(target, path, error) : 0;
+    }
+    return r;
+}
+
+int target_check_driver(const struct container_restore *restore, struct error *error)
+{
+    const json_t *opened = json_object_get(snapshot_manifest(restore->common.snapshot), "opened");
+    const json_t *mounts = json_object_get(restore->common.plan.container, "mounts");
+    int r = compare_driver_libraries(&restore->target, opened, "path", error);
+
+    if (r < 0 || !replaces_driver_links(restore))
+        return r;
+    return compare_driver_libraries(&restore->target, mounts, "point", error);
+}
