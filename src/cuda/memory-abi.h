@@ -24,7 +24,9 @@ enum {
     STASIS_CU_EVENT_DISABLE_TIMING = 2,
     STASIS_CU_MEM_HOST_PORTABLE = 1,
     STASIS_CU_DEVICE_ATTRIBUTE_GPU_DIRECT_RDMA_WITH_VMM_SUPPORTED = 110,
+    STASIS_CU_CTX_SYNC_MEMOPS = 0x80,
     STASIS_CU_POINTER_ATTRIBUTE_CONTEXT = 1,
+    STASIS_CU_POINTER_ATTRIBUTE_SYNC_MEMOPS = 6,
     STASIS_CU_POINTER_ATTRIBUTE_IS_LEGACY_IPC_CAPABLE = 10,
     STASIS_CU_POINTER_ATTRIBUTE_RANGE_START = 11,
     STASIS_CU_POINTER_ATTRIBUTE_RANGE_SIZE = 12,
@@ -68,6 +70,8 @@ typedef stasis_cu_result stasis_cu_device_get_attribute(int *value, int attribut
 typedef stasis_cu_result stasis_cu_ctx_get_current(stasis_cu_context *context);
 typedef stasis_cu_result stasis_cu_ctx_set_current(stasis_cu_context context);
 typedef stasis_cu_result stasis_cu_ctx_get_device(stasis_cu_device *device);
+typedef stasis_cu_result stasis_cu_ctx_get_flags(unsigned *flags);
+typedef stasis_cu_result stasis_cu_ctx_set_flags(unsigned flags);
 typedef stasis_cu_result stasis_cu_ctx_synchronize(void);
 typedef stasis_cu_result stasis_cu_ctx_synchronize_v2(stasis_cu_context context); /* CUDA 13 */
 typedef stasis_cu_result stasis_cu_mem_get_info(size_t *available, size_t *total);
@@ -90,6 +94,8 @@ typedef stasis_cu_result stasis_cu_pointer_get_attribute(void *data, int attribu
                                                          stasis_cu_pointer pointer);
 typedef stasis_cu_result stasis_cu_pointer_get_attributes(unsigned count, int *attributes,
                                                           void **data, stasis_cu_pointer pointer);
+typedef stasis_cu_result stasis_cu_pointer_set_attribute(const void *value, int attribute,
+                                                         stasis_cu_pointer pointer);
 
 typedef stasis_cu_result stasis_cu_mem_address_reserve(stasis_cu_pointer *pointer, size_t size,
                                                        size_t alignment, stasis_cu_pointer address,

@@ -45,7 +45,7 @@ endif
 
 # Where the preload library is (src/gpumem/).
 if host_machine.cpu_family() == 'x86_64'
-foreach name : ['direct', 'direct-faults']
+foreach name : ['direct', 'direct-faults', 'unchanged']
   test('cuda-' + name, python, args: [harness, files(name + '.py')], protocol: 'tap', timeout: 900,
     priority: 30, suite: 'root',
     depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_driver_rules,

@@ -211,6 +211,61 @@ static void sharing_attributes(void)
     }
 }
 
+static int set_sync_memops(uint64_t address, unsigned value)
+{
+    return cuPointerSetAttribute(&value, CU_ATTRIBUTE_SYNC_MEMOPS, address);
+}
+
+static void expect_sync_memops(uint64_t address, int wanted)
+{
+    int attribute = CU_ATTRIBUTE_SYNC_MEMOPS, alone = 0, in_list = 0;
+    void *values[] = {&in_list};
+
+    must(cuPointerGetAttribute(&alone, attribute, address));
+    must(cuPointerGetAttributes(1, &attribute, values, address));
+    expect(alone, wanted);
+    expect(in_list, wanted);
+}
+
+/* libfabric and UCX set it for memory that a network card uses. */
+static void sync_memops_of_allocation(void)
+{
+    uint64_t address, other;
+
+    must(cuMemAlloc_v2(&address, 2 * PIECE));
+    must(cuMemAlloc_v2(&other, 2 * PIECE));
+    expect_sync_memops(address, 0);
+    must(set_sync_memops(address + PIECE + 100, 1));
+    expect_sync_memops(address, 1);
+    expect_sync_memops(other, 0);
+    must(set_sync_memops(address, 0));
+    expect_sync_memops(address, 0);
+}
+
+static void sync_memops_of_mapping(void)
+{
+    expect(set_sync_memops(show(create(&shareable, PIECE), PIECE), 1),
+           STASIS_CU_ERROR_NOT_SUPPORTED);
+}
+
+static void sync_memops_of_context(void)
+{
+    const unsigned wanted = CU_CONTEXT_BLOCKING_SYNC | CU_CONTEXT_SYNC_MEMOPS;
+    unsigned flags = 0;
+
+    must(cuCtxSetFlags(CU_CONTEXT_BLOCKING_SYNC));
+    must(cuCtxGetFlags(&flags));
+    must(cuCtxSetFlags(flags | CU_CONTEXT_SYNC_MEMOPS));
+    must(cuCtxGetFlags(&flags));
+    expect((int)(flags & wanted), (int)wanted);
+    must(ask(LOCK));
+    must(ask(CHECKPOINT));
+    must(ask(RESTORE));
+    must(ask(UNLOCK));
+    must(cuCtxGetFlags(&flags));
+    expect((int)(flags & wanted), (int)wanted);
+}
+
 static void reserved_range(void)
 {
     int attributes[] = {CU_ATTRIBUTE_RANGE_START, CU_ATTRIBUTE_RANGE_SIZE, CU_ATTRIBUTE_MAPPED};
@@ -280,6 +335,9 @@ const struct rule memory_rules[] = {
     {"the range of an allocation is what was asked for", whole_range},
     {"a pointer tells its kind, an unknown one is an error only by itself", pointer_attributes},
     {"a pointer tells in which way its memory can be shared", sharing_attributes},
+    {"SYNC_MEMOPS is set for a whole allocation", sync_memops_of_allocation},
+    {"SYNC_MEMOPS is refused for memory with a handle", sync_memops_of_mapping},
+    {"SYNC_MEMOPS is a flag of a context, too, which a checkpoint keeps", sync_memops_of_context},
     {"a pointer's range is what was reserved, its address range what was mapped", reserved_range},
     {"an allocation ends with its context", ends_with_context},
     {"host memory is registered once", host_registered_once},

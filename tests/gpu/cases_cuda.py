@@ -314,9 +314,13 @@ def check_tap(case, done):
 
 def case_rules(case, env):
     """What the stand-in for the driver takes for granted about the real one."""
-    found = tools_of_tests(case, env, "cuda-driver-rules")
-    if found:
-        check_tap(case, case.run([found["cuda-driver-rules"]], 110))
+    found = tools_of_tests(case, env, "cuda-driver-rules", "libstasis-gpumem.so")
+    if not found:
+        return
+    check_tap(case, case.run([found["cuda-driver-rules"]], 100))
+    case.note("with the library", "the following rules once more")
+    check_tap(case, case.run([found["cuda-driver-rules"], "SYNC_MEMOPS"], 15,
+                             env={"LD_PRELOAD": str(found["libstasis-gpumem.so"])}))
 
 
 def case_suite(case, env):

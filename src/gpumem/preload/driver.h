@@ -15,6 +15,8 @@ struct driver {
     stasis_cu_ctx_get_current *ctx_get_current;
     stasis_cu_ctx_set_current *ctx_set_current;
     stasis_cu_ctx_get_device *ctx_get_device;
+    stasis_cu_ctx_get_flags *ctx_get_flags;
+    stasis_cu_ctx_set_flags *ctx_set_flags; /* NULL before CUDA 12.1 */
     stasis_cu_ctx_synchronize *ctx_synchronize;
     stasis_cu_ctx_synchronize_v2 *ctx_synchronize_v2; /* NULL before CUDA 13 */
     stasis_cu_ctx_enable_peer_access *ctx_enable_peer_access;
@@ -30,6 +32,7 @@ struct driver {
     stasis_cu_mem_get_address_range *mem_get_address_range;
     stasis_cu_pointer_get_attribute *pointer_get_attribute;
     stasis_cu_pointer_get_attributes *pointer_get_attributes;
+    stasis_cu_pointer_set_attribute *pointer_set_attribute;
     stasis_cu_mem_address_reserve *mem_address_reserve;
     stasis_cu_mem_address_free *mem_address_free;
     stasis_cu_mem_create *mem_create;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gpumem/preload/allocate.h"
+#include "gpumem/preload/attributes.h"
 #include "gpumem/preload/contexts.h"
 #include "gpumem/preload/copies.h"
 #include "gpumem/preload/driver.h"
@@ -34,9 +35,10 @@ static const struct {
     REPLACE(mem_free, allocate_mem_free),
     REPLACE(mem_free_async, allocate_mem_free_async),
     REPLACE(mem_free_async_ptsz, allocate_mem_free_async_ptsz),
-    REPLACE(mem_get_address_range, allocate_mem_get_address_range),
-    REPLACE(pointer_get_attribute, allocate_pointer_get_attribute),
-    REPLACE(pointer_get_attributes, allocate_pointer_get_attributes),
+    REPLACE(mem_get_address_range, attributes_mem_get_address_range),
+    REPLACE(pointer_get_attribute, attributes_pointer_get_attribute),
+    REPLACE(pointer_get_attributes, attributes_pointer_get_attributes),
+    REPLACE(pointer_set_attribute, attributes_pointer_set_attribute),
     REPLACE(ctx_enable_peer_access, allocate_ctx_enable_peer_access),
     REPLACE(ctx_synchronize, waits_ctx_synchronize),
     REPLACE(ctx_synchronize_v2, waits_ctx_synchronize_v2),

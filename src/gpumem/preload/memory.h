@@ -48,6 +48,7 @@ struct memory_mapping {
     /* Size of the allocation by cuMemAlloc; 0: mapped by the program. */
     uint64_t requested;
     stasis_cu_context context; /* context of that allocation; NULL: it was destroyed */
+    bool sync_memops;          /* the program has set this attribute of the allocation */
     /* For memory that was opened by legacy IPC: how often, and the object, socket name and pid
      * namespace of the other process. */
     uint32_t opened;

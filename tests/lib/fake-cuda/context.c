@@ -14,6 +14,7 @@ enum { STACK_MAX = 32 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static unsigned retained[FAKE_GPUS_MAX];
+static unsigned context_flags[FAKE_GPUS_MAX];
 static bool peers[FAKE_GPUS_MAX][FAKE_GPUS_MAX];
 /* Devices of the thread's contexts, the current one last; -1: none. */
 static _Thread_local int stack[STACK_MAX];
@@ -86,6 +87,7 @@ static void context_end(int device)
 {
     (void)pthread_mutex_lock(&mutex);
     retained[device] = 0;
+    __atomic_store_n(&context_flags[device], 0, __ATOMIC_SEQ_CST);
     memset(peers[device], 0, sizeof peers[device]);
     (void)pthread_mutex_unlock(&mutex);
     fake_memory_lock(true);
@@ -202,6 +204,27 @@ int cuCtxGetDevice(int *device)
         return STASIS_CU_ERROR_INVALID_CONTEXT;
     *device = fake_current_device();
     return STASIS_CU_SUCCESS;
+}
+
+int cuCtxGetFlags(unsigned *flags)
+{
+    int device, result = fake_context_begin(&device);
+
+    if (result == STASIS_CU_SUCCESS)
+        *flags = __atomic_load_n(&context_flags[device], __ATOMIC_SEQ_CST);
+    return fake_call_end(result);
+}
+
+/* They change nothing here: synchronous calls always wait. */
+int cuCtxSetFlags(unsigned flags)
+{
+    int device, result = fake_context_begin(&device);
+
+    if (result == STASIS_CU_SUCCESS && flags > CU_CONTEXT_FLAGS)
+        result = STASIS_CU_ERROR_INVALID_VALUE;
+    if (result == STASIS_CU_SUCCESS)
+        __atomic_store_n(&context_flags[device], flags, __ATOMIC_SEQ_CST);
+    return fake_call_end(result);
 }
 
 int cuCtxCreate_v2(void **context, unsigned flags, int device)

@@ -31,6 +31,10 @@ enum {
     CU_ACCESS_READ = 1,
     CU_ACCESS_READ_WRITE = 3,
 
+    CU_CONTEXT_BLOCKING_SYNC = 4, /* CU_CTX_SCHED_BLOCKING_SYNC */
+    CU_CONTEXT_SYNC_MEMOPS = 0x80,
+    CU_CONTEXT_FLAGS = 0xff,
+
     CU_STREAM_FLAG_NON_BLOCKING = 1,
     CU_EVENT_FLAG_BLOCKING_SYNC = 1,
     CU_CAPTURE_RELAXED = 2, /* CU_STREAM_CAPTURE_MODE_… */
@@ -130,6 +134,8 @@ int cuCtxGetCurrent(void **context);
 int cuCtxPushCurrent_v2(void *context);
 int cuCtxPopCurrent_v2(void **context);
 int cuCtxGetDevice(int *device);
+int cuCtxGetFlags(unsigned *flags);
+int cuCtxSetFlags(unsigned flags);
 int cuCtxSynchronize(void);
 int cuCtxSynchronize_v2(void *context);
 int cuDeviceCanAccessPeer(int *possible, int device, int peer);
@@ -147,6 +153,7 @@ int cuMemGetInfo_v2(size_t *available, size_t *total);
 int cuMemGetAddressRange_v2(uint64_t *base, size_t *length, uint64_t pointer);
 int cuPointerGetAttribute(void *value, int attribute, uint64_t pointer);
 int cuPointerGetAttributes(unsigned count, int *attributes, void **values, uint64_t pointer);
+int cuPointerSetAttribute(const void *value, int attribute, uint64_t pointer);
 int cuIpcGetMemHandle(struct cu_ipc_memory *handle, uint64_t pointer);
 int cuIpcOpenMemHandle_v2(uint64_t *pointer, struct cu_ipc_memory handle, unsigned flags);
 int cuIpcCloseMemHandle(uint64_t pointer);

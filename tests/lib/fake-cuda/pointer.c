@@ -94,6 +94,8 @@ static int attribute_get(void *value, int attribute, uint64_t pointer)
         set_long(value, pointer);
         return mapping->memory ? STASIS_CU_ERROR_INVALID_VALUE : STASIS_CU_SUCCESS;
     case CU_ATTRIBUTE_SYNC_MEMOPS:
+        *(unsigned char *)value = mapping->sync_memops;
+        return STASIS_CU_SUCCESS;
     case CU_ATTRIBUTE_IS_MANAGED:
         *(unsigned char *)value = 0;
         return STASIS_CU_SUCCESS;
@@ -123,6 +125,25 @@ int cuPointerGetAttribute(void *value, int attribute, uint64_t pointer)
     fake_memory_lock(false);
     if (result == STASIS_CU_SUCCESS)
         result = value ? attribute_get(value, attribute, pointer) : STASIS_CU_ERROR_INVALID_VALUE;
+    fake_memory_unlock();
+    return fake_call_end(result);
+}
+
+int cuPointerSetAttribute(const void *value, int attribute, uint64_t pointer)
+{
+    int result = fake_call_begin();
+    struct fake_mapping *mapping;
+
+    if (result != STASIS_CU_SUCCESS)
+        return fake_call_end(result);
+    fake_memory_lock(true);
+    mapping = fake_mapping_find(pointer);
+    if (!mapping || !value || attribute != CU_ATTRIBUTE_SYNC_MEMOPS)
+        result = STASIS_CU_ERROR_INVALID_VALUE;
+    else if (mapping->kind == FAKE_MAPPED)
+        result = STASIS_CU_ERROR_NOT_SUPPORTED;
+    else
+        mapping->sync_memops = *(const unsigned char *)value != 0;
     fake_memory_unlock();
     return fake_call_end(result);
 }

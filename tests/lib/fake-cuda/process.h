@@ -75,6 +75,7 @@ struct fake_mapping {
     struct fake_memory *memory;          /* NULL: host memory */
     unsigned char access[FAKE_GPUS_MAX]; /* of pooled and mapped memory */
     bool host_access;                    /* of mapped memory of the host */
+    bool sync_memops;
 };
 
 /* A multicast object has no type of allocation, and no properties to be asked for. */
