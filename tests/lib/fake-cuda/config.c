@@ -108,6 +108,10 @@ static void line_read(struct fake_config *config, const char *line)
     (void)sscanf(line, "%15s", word);
     if (strcmp(word, "driver") == 0)
         (void)sscanf(line, "driver %d", &config->driver_version);
+    else if (strcmp(word, "build") == 0)
+        (void)sscanf(line, "build %31s", config->build);
+    else if (strcmp(word, "card") == 0)
+        (void)sscanf(line, "card %63s", config->card);
     else if (strcmp(word, "gpu") == 0)
         gpu_line(config, line);
     else if (strcmp(word, "use") == 0 || strcmp(word, "mps-use") == 0)

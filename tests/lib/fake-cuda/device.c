@@ -88,10 +88,16 @@ static void state_set(int state)
 static bool card_open(void)
 {
     static struct timespec first;
+    struct fake_config config;
     char name[80];
 
     if (card >= 0)
         return true;
+    fake_config_read(&config);
+    if (config.card[0]) {
+        card = open(config.card, O_RDWR | O_CLOEXEC);
+        return card >= 0;
+    }
     if (first.tv_sec == 0)
         (void)clock_gettime(CLOCK_MONOTONIC, &first);
     /* A device that CRIU can't save (fuse), under a name that looks like the vendor's; where nodes

@@ -53,6 +53,8 @@ stasis_nvml_result nvmlSystemGetDriverVersion(char *version, unsigned length)
     while (config.driver_version < drivers[i].cuda)
         i++;
     (void)snprintf(version, length, "%d.0.0-fake", drivers[i].driver);
+    if (config.build[0])
+        (void)snprintf(version, length, "%s", config.build);
     return STASIS_NVML_SUCCESS;
 }
 
