@@ -227,6 +227,7 @@ def test_every_library_is_there(setup):
     equal(seen >= 2, True, f"{seen} programs")
     names = {file.name for file in root.glob("usr/lib/**/*.so.*")}
     equal({"libdl.so.2", "libpthread.so.0", "librt.so.1", "libm.so.6"} - names, set(), "libraries")
+    equal(b"/libc.so.6" in (root / "etc/ld.so.cache").read_bytes(), True, "the loader's cache")
 
 
 def test_seccomp_step(setup):
