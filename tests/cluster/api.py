@@ -29,6 +29,11 @@ def wait_until(condition, what, timeout=60):
     return machine.wait_until(condition, what, 2 * timeout, POLL)
 
 
+def is_ready(thing):
+    return any(one["type"] == "Ready" and one["status"] == "True"
+               for one in thing.get("status", {}).get("conditions", []))
+
+
 def connect_inside(pid, address):
     """Connects from the network namespace of a process. setns(2) moves one thread, so a thread is started
     for it; the socket belongs to that namespace for good and can be used by every thread."""

@@ -26,16 +26,18 @@ import machine  # noqa: E402
 from images import Unavailable  # noqa: E402
 from machine import Failure  # noqa: E402
 
+import driver  # noqa: E402
 import pictures  # noqa: E402
 import settings  # noqa: E402
+import stand_in  # noqa: E402
 import volumes  # noqa: E402
-from api import wait_until  # noqa: E402
+from api import is_ready, wait_until  # noqa: E402
 from control import Control  # noqa: E402
 from node import Node  # noqa: E402
 from hosts import Stopwatch, remove_group  # noqa: E402
 from programs import Programs  # noqa: E402
 
-__all__ = ["Cluster", "Failure", "Unavailable", "clean_leftovers", "clusters"]
+__all__ = ["Cluster", "Failure", "Unavailable", "clean_leftovers", "clusters", "is_ready"]
 
 PARENT = pathlib.Path("/var/tmp")
 KEPT = "kept"
@@ -95,6 +97,8 @@ class Cluster:
         if self.directory.exists():
             raise Unavailable(f"there is a cluster {self.title} already")
         self.programs.check()
+        if not self.programs.bin:
+            stand_in.directory()
         self.archives = pictures.brought(self.options["images"]) if self.options["images"] else {
             name: str(pictures.archive_of(name)) for name in pictures.ALWAYS}
         watch = Stopwatch()
@@ -126,8 +130,9 @@ class Cluster:
         self.control.start_members()
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(Node.join, self.nodes.values()))
+        classes = [] if self.programs.bin else [driver.RUNTIME_CLASS]
         self.apply(json.dumps({"apiVersion": "v1", "kind": "List",
-                               "items": volumes.initial(self.directory / "volumes")}))
+                               "items": volumes.initial(self.directory / "volumes") + classes}))
         self.wait_ready()
         # A pod that comes before this is refused.
         wait_until(lambda: self.get("serviceaccount", "default"), "the service account")
@@ -188,6 +193,12 @@ class Cluster:
     def apply(self, text, namespace="default"):
         return self.kubectl("apply", "--namespace", namespace, "-f", "-", input=text).stdout
 
+    def namespace(self, name, level="restricted"):
+        """Makes one that enforces a level of Pod Security, and waits until it accepts pods."""
+        self.apply(json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": {
+            "name": name, "labels": {"pod-security.kubernetes.io/enforce": level}}}))
+        wait_until(lambda: self.get("serviceaccount", "default", name), "the service account")
+
     def delete(self, kind, name, namespace="default", wait=True):
         self.kubectl("delete", "--namespace", namespace, kind, name, "--ignore-not-found",
                      f"--wait={str(wait).lower()}", timeout=300)
@@ -247,13 +258,16 @@ class Cluster:
                            f"{kind} {name} to be gone", timeout)
 
     def wait_ready(self, timeout=90):
-        """Until all nodes are."""
+        """Until all nodes are, with their GPUs."""
+        def has_gpus(node):
+            return self.programs.bin or int(node["status"]["allocatable"].get(driver.RESOURCE, 0)) > 0
+
         def ready():
             for node in self.nodes.values():
                 node.kubelet.expect_alive()
                 node.proxy.expect_alive()
             return all(map(is_ready, found := self.list("nodes"))) and \
-                len(found) == len(self.nodes)
+                len(found) == len(self.nodes) and all(map(has_gpus, found))
 
         wait_until(ready, "all nodes to be Ready", timeout)
 
@@ -287,11 +301,6 @@ class Cluster:
         self.apply(json.dumps(volumes.persistent_volume(
             name, path, storage, modes or volumes.CLASSES[storage], size, node)))
         return pathlib.Path(path)
-
-
-def is_ready(thing):
-    return any(one["type"] == "Ready" and one["status"] == "True"
-               for one in thing.get("status", {}).get("conditions", []))
 
 
 def sweep(directory):

@@ -393,7 +393,6 @@ def run(cluster, report):
     reference = pictures.full_name(product.CHECKPOINT_IMAGE)
     for node in cluster.nodes.values():
         node.ctr("images", "tag", "--force", reference, DYNAMO)
-    product.advertise_gpus(cluster)
     installed = product.install(cluster, "snapshot", NAMESPACE, **VALUES)
     for test in TESTS:
         report.run(test, cluster, installed)

@@ -53,7 +53,9 @@ def enter(arguments):
     cluster = bed.Cluster.attach(arguments.name)
     host = cluster.nodes[arguments.node] if arguments.node else cluster.control
     os.environ["KUBECONFIG"] = str(cluster.kubeconfig)
-    command = host.command(*(arguments.command or ["bash"]))
+    # Entering a node's mount namespace changes the directory.
+    command = host.command("sh", "-c", 'cd "$0" || exit; exec "$@"', os.getcwd(),
+                           *(arguments.command or ["bash"]))
     os.execvp(command[0], command)
 
 
@@ -92,7 +94,7 @@ def parse():
     one.set_defaults(run=enter)
     one = commands.add_parser("load", help="bring an image to all nodes")
     one.add_argument("image", help="a file (docker-archive or OCI), or the name of one of the tests' own: "
-                     + ", ".join([*pictures.ALWAYS, *pictures.ON_DEMAND]))
+                     + ", ".join(pictures.NAMES))
     one.set_defaults(run=load)
     one = commands.add_parser("restart", help="cut the power of a node and start it again")
     one.add_argument("node")

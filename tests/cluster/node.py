@@ -8,7 +8,9 @@ import shutil
 
 import control
 import machine
+from api import is_ready, wait_until
 from machine import Failure
+from driver import Driver
 from hosts import Daemon, Host
 
 PAUSE = "localhost/pause:1"
@@ -43,6 +45,8 @@ class Node(Host):
         self.containerd = Daemon(self, "containerd")
         self.kubelet = Daemon(self, "kubelet")
         self.proxy = Daemon(self, "kube-proxy")
+        # A kit is for a machine with a real GPU.
+        self.driver = None if self.programs.bin else Driver(self)
 
     # Up and down
 
@@ -51,6 +55,9 @@ class Node(Host):
         for folder in ("run", "lib", "log", "etc", "etc.work"):
             (self.directory / folder).mkdir(parents=True, exist_ok=True)
         self.write_files()
+        if self.driver:
+            self.driver.configure_runtime()
+            self.driver.install()
         self.open()
         self.connect()
         self.start_containerd()
@@ -58,8 +65,8 @@ class Node(Host):
     def join(self):
         self.wait_containerd()
         self.load()
-        self.start_kubelet()
         self.start_proxy()
+        self.start_kubelet()
 
     def stop(self):
         """As when its power is cut: everything on it is killed; what is on disk stays."""
@@ -108,7 +115,6 @@ class Node(Host):
         third = self.programs.containerd_major >= 2
         runtime = "io.containerd.cri.v1.runtime" if third else "io.containerd.grpc.v1.cri"
         plugins = self.programs.network_plugins
-        options = f'[plugins."{runtime}".containerd.runtimes.runc'
         lines = [f"version = {3 if third else 2}", 'disabled_plugins = ["io.containerd.nri.v1.nri"]',
                  '[plugins."io.containerd.internal.v1.opt"]', '  path = "/var/lib/containerd/opt"',
                  f'[plugins."{runtime}"]',
@@ -116,9 +122,16 @@ class Node(Host):
                  "  restrict_oom_score_adj = true", "  disable_hugetlb_controller = true"]
         if not third:
             lines.append(f'  sandbox_image = "{PAUSE}"')
-        lines += [f"{options}]", '  runtime_type = "io.containerd.runc.v2"',
-                  f"{options}.options]", f'  BinaryName = "{self.programs.path("runc")}"',
-                  f'[plugins."{runtime}".cni]', '  conf_dir = "/etc/cni/net.d"',
+        handlers = {"runc": "runc"}
+        if self.driver:
+            # The default, so that it serves containerd 1.6, too, which knows no CDI.
+            handlers["nvidia"] = "nvidia-container-runtime"
+            lines += [f'[plugins."{runtime}".containerd]', '  default_runtime_name = "nvidia"']
+        for handler, program in handlers.items():
+            options = f'[plugins."{runtime}".containerd.runtimes.{handler}'
+            lines += [f"{options}]", '  runtime_type = "io.containerd.runc.v2"',
+                      f"{options}.options]", f'  BinaryName = "{self.programs.path(program)}"']
+        lines += [f'[plugins."{runtime}".cni]', '  conf_dir = "/etc/cni/net.d"',
                   f'  bin_dirs = ["{plugins}"]' if third else f'  bin_dir = "{plugins}"']
         if third:
             lines += ['[plugins."io.containerd.cri.v1.images".pinned_images]',
@@ -142,6 +155,7 @@ class Node(Host):
             "enforceNodeAllocatable": [], "failSwapOn": False,
             "containerRuntimeEndpoint": f"unix://{SOCKET}", "resolvConf": "/etc/resolv.conf",
             "clusterDNS": [control.DNS], "clusterDomain": "cluster.local",
+            "nodeStatusUpdateFrequency": "2s",  # GPUs are reported soon
             "imageGCHighThresholdPercent": 100,
             "evictionHard": {"nodefs.available": "0%", "imagefs.available": "0%",
                              "nodefs.inodesFree": "0%", "memory.available": "50Mi"}}
@@ -166,9 +180,16 @@ class Node(Host):
 
     def start_kubelet(self):
         user = f"system:node:{self.name}"
+        if self.kubelet.pid is not None:
+            return
+        labels = ["--node-labels=nvidia.com/gpu.present=true"] if self.driver else []
+        if self.driver:
+            self.driver.stop_plugin()
         self.kubelet.start(self.programs.path("kubelet"), "--config=/etc/kubernetes/kubelet.yaml",
                            f"--kubeconfig={self.cluster.control.kubeconfig(user)}",
-                           f"--hostname-override={self.name}", f"--node-ip={self.address}")
+                           f"--hostname-override={self.name}", f"--node-ip={self.address}", *labels)
+        if self.driver:
+            self.driver.start_plugin()
 
     def restart_kubelet(self):
         self.kubelet.kill()
@@ -187,6 +208,22 @@ class Node(Host):
     def ctr(self, *arguments, **options):
         return self.run(self.programs.path("ctr"), "--address", SOCKET, "--namespace", "k8s.io",
                         *arguments, **options)
+
+    def set_driver(self, build):
+        """Another build of the driver, such as "580.178.01". As after a real update, the pods of
+        DaemonSets on this node are new, and ready on return. Other containers keep what they have."""
+        self.driver.install(build)
+        cluster = self.cluster
+        for namespace in (one["metadata"]["name"] for one in cluster.list("namespaces")):
+            old = self.daemon_pods(namespace)
+            for pod in old:
+                cluster.delete("pod", pod["metadata"]["name"], namespace)
+            wait_until(lambda namespace=namespace, old=old: sum(map(is_ready, self.daemon_pods(namespace)))
+                       >= len(old), f"the pods of DaemonSets on {self.name}")
+
+    def daemon_pods(self, namespace):
+        return [pod for pod in self.cluster.list("pods", namespace) if pod["spec"].get("nodeName") == self.name
+                and any(one["kind"] == "DaemonSet" for one in pod["metadata"].get("ownerReferences", []))]
 
     # Images
 

@@ -10,10 +10,12 @@ import tarfile
 
 import images
 import machine
+import server_images
 
 # What a pod names it, and what the container tests call the same thing.
 ALWAYS = {"localhost/pause:1": "pause", "docker.io/library/busybox:latest": "busybox"}
 ON_DEMAND = {"docker.io/library/my-app:base": "python"}
+NAMES = (*ALWAYS, *ON_DEMAND, *server_images.RECIPES)
 
 
 def full_name(name):
@@ -26,24 +28,23 @@ def full_name(name):
     return name if ":" in name.rpartition("/")[2] else f"{name}:latest"
 
 
-def recipe_key():
-    text = inspect.getsource(images) + json.dumps([ALWAYS, ON_DEMAND])
+def recipe_key(more=""):
+    text = inspect.getsource(images) + json.dumps([ALWAYS, ON_DEMAND]) + more
     return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
 def archive_of(reference):
     """The file of one of the images above, written once."""
+    if reference not in NAMES:
+        raise machine.Failure(f"there is no file {reference}, nor is it one of {', '.join(NAMES)}")
     kind = {**ALWAYS, **ON_DEMAND}.get(reference)
-    if kind is None:
-        raise machine.Failure(f"there is no file {reference}, nor is it one of "
-                              + ", ".join([*ALWAYS, *ON_DEMAND]))
-    folder = images.cache_directory() / f"cluster-images-{recipe_key()}"
+    folder = images.cache_directory() / f"cluster-images-{recipe_key('' if kind else server_images.key())}"
     folder.mkdir(parents=True, exist_ok=True)
     output = folder / f"{reference.replace('/', '_').replace(':', '_')}.tar"
     with open(folder / ".lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not output.exists():
-            recipe = images.Images(folder).recipe(kind)
+            recipe = images.Images(folder).recipe(kind) if kind else server_images.RECIPES[reference]()
             images.write_archive(recipe, reference, output)
     return output
 

@@ -124,17 +124,10 @@ def images(directory=None):
         yield found.build()
 
 
-def advertise_gpus(cluster, count=8):
-    """Nodes say that they have GPUs; nothing of them is used where there is none."""
-    patch = json.dumps([{"op": "add", "path": "/status/capacity/nvidia.com~1gpu", "value": str(count)}])
-    for node in cluster.node_names:
-        cluster.kubectl("patch", "node", node, "--subresource=status", "--type=json", "-p", patch)
-
-
-def install(cluster, chart="chrek", namespace=NAMESPACE, wait=True, **values):
-    """The chart by the words of the documents, on nodes that are not labelled for GPUs."""
-    values = {"storage.pvc.size": "100Gi", "storage.pvc.storageClass": "shared",
-              "daemonset.nodeSelector": "null", "daemonset.runtimeClassName": "",
+def install(cluster, chart="chrek", namespace=NAMESPACE, wait=True, gpus=False, **values):
+    """The chart by the words of the documents. gpus: with its own node selector and runtime class."""
+    anywhere = {} if gpus else {"daemonset.nodeSelector": "null", "daemonset.runtimeClassName": ""}
+    values = {"storage.pvc.size": "100Gi", "storage.pvc.storageClass": "shared", **anywhere,
               "daemonset.image.tag": "test", "runtime.storageDir": "/var/lib/containerd", **values}
     words = [word for key, value in values.items() for word in ("--set", f"{key}={value}")]
     cluster.helm("upgrade", "--install", chart, SOURCE / "deploy/helm/charts" / chart, "--namespace",

@@ -13,6 +13,7 @@ TOOLS = pathlib.Path(__file__).resolve().parents[2] / "tools"
 PLACES = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy",
               "kubectl")
+TOOLKIT = ("nvidia-container-runtime", "nvidia-cdi-hook")
 NETWORK_PLUGINS = ("bridge", "host-local", "portmap", "loopback")
 
 
@@ -42,9 +43,11 @@ class Programs:
             return [self.bin]
         if name in KUBERNETES:
             return [self.fetched("fetch-kubernetes", "kubernetes")]
+        if name in TOOLKIT:
+            return [self.fetched("fetch-kubernetes", "toolkit")]
         if name == "etcd":
             return [self.fetched("fetch-test-runtimes", name)]
-        if name in ("helm", "kwok", "coredns"):
+        if name in ("helm", "kwok", "coredns", "device-plugin"):
             return [self.fetched("fetch-kubernetes", name)]
         if name in ("containerd", "ctr"):
             return [self.fetched("fetch-test-runtimes", f"containerd-{self.version}")]
@@ -87,6 +90,8 @@ class Programs:
         """Says what is missing before anything is started."""
         for name in (*KUBERNETES, "etcd", "containerd", "ctr", "runc", "ip", "nft", "nsenter",
                      "unshare", "openssl"):
+            self.path(name)
+        for name in () if self.bin else (*TOOLKIT, "device-plugin"):
             self.path(name)
         if not self.network_plugins:
             raise Unavailable("there are no CNI plugins")

@@ -6,6 +6,7 @@ import argparse
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -13,11 +14,13 @@ import tempfile
 
 sys.dont_write_bytecode = True
 import bed  # noqa: E402
+import driver  # noqa: E402
 import machine  # noqa: E402
 import hosts  # noqa: E402
+import servers  # noqa: E402
 from api import wait_until  # noqa: E402
 from bed import Unavailable  # noqa: E402
-from harness import expect  # noqa: E402
+from harness import contains, equal, expect  # noqa: E402
 from report import Report  # noqa: E402
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -75,6 +78,36 @@ def test_pods(cluster):
 
         seen = wait_until(fetch, f"an answer of {address}")
         expect(seen == "web\n", f"the name of the pod from {address}, seen {seen!r}")
+
+
+def test_gpus(cluster):
+    """a restricted pod with a GPU gets its node's build of the driver from NVIDIA's toolkit"""
+    cluster.namespace(servers.NAMESPACE)
+    cluster.nodes["n2"].set_driver("580.178.01")
+    builds = {"n1": driver.DEFAULT_BUILD, "n2": "580.178.01"}
+    for node in builds:
+        cluster.apply(json.dumps(servers.cuda_deployment(cluster, node, node=node)), servers.NAMESPACE)
+    for node, build in builds.items():
+        server, = servers.wait_rollout(cluster, node)
+        equal(servers.ask(cluster, server)["restored"], False)
+        process = servers.process_of(cluster, server, "cuda-server")
+        contains(machine.read(process / "maps"), f"{driver.LIBRARIES}/libcuda.so.{build}")
+        contains(machine.read(process / "root/proc/driver/nvidia/params"), "ModifyDeviceFiles: 0")
+        expect(re.search(r" /run/nvidia-ctk-hook[-0-9a-f]{36} .* tmpfs ", machine.read(process / "mountinfo")),
+               "the tmpfs of the hook")
+        expect(b"libcuda.so.1" in (process / "root/etc/ld.so.cache").read_bytes(), "the driver in the cache")
+        cluster.delete("deployment", node, servers.NAMESPACE)
+    refused = cluster.kubectl("apply", "--namespace", servers.NAMESPACE, "-f", "-", input=pod("root"),
+                              check=False)
+    contains(refused.stderr, 'violates PodSecurity "restricted')
+
+
+def test_enter(cluster):
+    """tools/cluster enter runs a program in the caller's directory"""
+    tool = pathlib.Path(__file__).resolve().parents[2] / "tools/cluster"
+    for where in ([], ["--node", "n1"]):
+        done = machine.run(tool, "--name", cluster.title, "enter", *where, "pwd", cwd="/usr/share")
+        equal(done.stdout, "/usr/share\n")
 
 
 def test_logs(cluster):
@@ -273,8 +306,8 @@ def test_crash(name):
     expect(not left, f"nothing to be left, seen {left}")
 
 
-TESTS = [test_nodes, test_pods, test_logs, test_account, test_privileged, test_volumes, test_helm,
-         test_daemons, test_node_restart]
+TESTS = [test_nodes, test_pods, test_gpus, test_enter, test_logs, test_account, test_privileged,
+         test_volumes, test_helm, test_daemons, test_node_restart]
 
 
 def main():

@@ -225,7 +225,6 @@ TESTS = [test_as_printed, test_status, test_too_few_rights, test_from_outside, t
 
 
 def run(cluster, report):
-    product.advertise_gpus(cluster)
     chrek = product.install(cluster)
     for test in TESTS:
         report.run(test, cluster, chrek)

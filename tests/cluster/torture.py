@@ -254,7 +254,6 @@ TESTS = [test_cycles, test_snapshots, test_leaks, test_agents]
 
 def run_on(cluster, report, options, images):
     images.load(cluster)
-    product.advertise_gpus(cluster, 4 * options.pods)
     run = Run(cluster, product.install(cluster), options)
     print(f"# {options.cycles} cycles, {options.pods} at once, seed {options.seed}", flush=True)
     for test in TESTS:

@@ -299,7 +299,6 @@ TESTS = [test_job_variables, test_wrong_job_variables, test_restore_variables, t
 
 
 def run(cluster, report):
-    product.advertise_gpus(cluster, 64)
     story = Story(cluster, product.install(cluster))
     for test in TESTS:
         report.run(test, story)

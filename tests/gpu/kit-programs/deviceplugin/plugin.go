@@ -2,6 +2,7 @@
 
 // Package deviceplugin hands device nodes of this machine to unprivileged pods: what a vendor's device plugin does, as far as
 // the tests need it. Each node of -each is one unit of the resource; those of -with go along with any.
+// With -variable, -each has names of devices, which the container's runtime finds in that variable.
 package deviceplugin
 
 import (
@@ -11,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,8 +23,9 @@ import (
 
 type plugin struct {
 	api.UnimplementedDevicePluginServer
-	each map[string]string // a unit's name to its node
-	with []string
+	each     map[string]string // a unit's name to its node
+	with     []string
+	variable string
 }
 
 func (*plugin) GetDevicePluginOptions(context.Context, *api.Empty) (*api.DevicePluginOptions, error) {
@@ -50,12 +53,18 @@ func (p *plugin) Allocate(_ context.Context, asked *api.AllocateRequest) (*api.A
 	answer := &api.AllocateResponse{}
 	for _, container := range asked.ContainerRequests {
 		one := &api.ContainerAllocateResponse{}
+		var names []string
 		for _, name := range container.DevicesIDs {
 			path, known := p.each[name]
 			if !known {
 				return nil, fmt.Errorf("there is no device %s", name)
 			}
-			one.Devices = append(one.Devices, spec(path))
+			if p.variable == "" {
+				one.Devices = append(one.Devices, spec(path))
+			} else if !slices.Contains(names, path) {
+				names = append(names, path)
+				one.Envs = map[string]string{p.variable: strings.Join(names, ",")}
+			}
 		}
 		for _, path := range p.with {
 			one.Devices = append(one.Devices, spec(path))
@@ -89,8 +98,9 @@ func run() error {
 	each := flag.String("each", "", "device nodes, one a unit, with commas between")
 	with := flag.String("with", "", "device nodes that every unit comes with")
 	shares := flag.Int("shares", 1, "so many pods may have the same node at once")
+	variable := flag.String("variable", "", "name the devices in this variable, and add no nodes")
 	flag.Parse()
-	p := &plugin{each: map[string]string{}, with: words(*with)}
+	p := &plugin{each: map[string]string{}, with: words(*with), variable: *variable}
 	for _, path := range words(*each) {
 		for share := 0; share < *shares; share++ {
 			p.each[fmt.Sprintf("%s.%d", filepath.Base(path), share)] = path
