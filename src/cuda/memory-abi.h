@@ -24,6 +24,7 @@ enum {
     STASIS_CU_EVENT_DISABLE_TIMING = 2,
     STASIS_CU_MEM_HOST_PORTABLE = 1,
     STASIS_CU_DEVICE_ATTRIBUTE_GPU_DIRECT_RDMA_WITH_VMM_SUPPORTED = 110,
+    STASIS_CU_MEMCPY_SRC_ACCESS_ORDER_DURING_API_CALL = 2,
     STASIS_CU_CTX_SYNC_MEMOPS = 0x80,
     STASIS_CU_POINTER_ATTRIBUTE_CONTEXT = 1,
     STASIS_CU_POINTER_ATTRIBUTE_SYNC_MEMOPS = 6,
@@ -200,3 +201,48 @@ typedef stasis_cu_result stasis_cu_stream_begin_capture_to_graph(stasis_cu_strea
                                                                  size_t dependency_count, int mode);
 /* `status`: 0 if the stream is not being captured */
 typedef stasis_cu_result stasis_cu_stream_is_capturing(stasis_cu_stream stream, int *status);
+/* cuStreamBeginCapture of CUDA 10.0, and cuStreamEndCaptureToCig */
+typedef stasis_cu_result stasis_cu_stream_capture_step(stasis_cu_stream stream);
+/* `parameters`: CUstreamCigCaptureParams */
+typedef stasis_cu_result stasis_cu_stream_begin_capture_to_cig(stasis_cu_stream stream,
+                                                               void *parameters);
+/* Since CUDA 13.3. `callback`: CUgraphRecaptureCallback */
+typedef stasis_cu_result stasis_cu_stream_begin_recapture(stasis_cu_stream stream, int mode,
+                                                          void *graph, void *callback, void *data);
+
+/* CUmemcpyAttributes */
+struct stasis_cu_copy_attributes {
+    int source_access_order;
+    struct stasis_cu_location source_hint, destination_hint;
+    unsigned flags;
+};
+
+_Static_assert(sizeof(struct stasis_cu_copy_attributes) == 24, "CUmemcpyAttributes");
+
+/* cuMemcpyBatchAsync of CUDA 12.8. `firsts`: for each of `attributes`, the first copy that has it.
+ */
+typedef stasis_cu_result stasis_cu_copy_batch_v1(stasis_cu_pointer *to, stasis_cu_pointer *from,
+                                                 size_t *sizes, size_t count,
+                                                 struct stasis_cu_copy_attributes *attributes,
+                                                 size_t *firsts, size_t attribute_count,
+                                                 size_t *failed, stasis_cu_stream stream);
+/* The same since CUDA 13 */
+typedef stasis_cu_result stasis_cu_copy_batch(stasis_cu_pointer *to, stasis_cu_pointer *from,
+                                              size_t *sizes, size_t count,
+                                              struct stasis_cu_copy_attributes *attributes,
+                                              size_t *firsts, size_t attribute_count,
+                                              stasis_cu_stream stream);
+/* Since CUDA 13.2 */
+typedef stasis_cu_result
+stasis_cu_copy_with_attributes(stasis_cu_pointer to, stasis_cu_pointer from, size_t size,
+                               struct stasis_cu_copy_attributes *attributes,
+                               stasis_cu_stream stream);
+
+/* Logical endpoints, since CUDA 13.3. `properties`: CUlogicalEndpointProp */
+typedef stasis_cu_result stasis_cu_endpoint_create(uint32_t endpoint, const void *properties);
+typedef stasis_cu_result stasis_cu_endpoint_import(uint32_t endpoint, const void *handle, int type);
+typedef stasis_cu_result stasis_cu_endpoint_destroy(uint32_t endpoint);
+typedef stasis_cu_result stasis_cu_endpoint_bind_mem(uint32_t endpoint, stasis_cu_device device,
+                                                     uint64_t offset, stasis_cu_handle handle,
+                                                     uint64_t handle_offset, uint64_t size,
+                                                     unsigned long long flags);

@@ -1,6 +1,6 @@
 # Preloaded into workloads: nothing but the C library, and no sanitizers.
 gpumem_preload_sources = files('vault.c',
-  'preload/allocate.c', 'preload/attributes.c', 'preload/contexts.c',
+  'preload/allocate.c', 'preload/attributes.c', 'preload/captures.c', 'preload/contexts.c',
   'preload/copies.c', 'preload/descriptors.c',
   'preload/driver.c', 'preload/enter.S', 'preload/functions.c', 'preload/gate.c', 'preload/groups.c',
   'preload/handles.c', 'preload/ipc.c', 'preload/memory.c', 'preload/openers.c',

@@ -5,9 +5,11 @@
 Says "ok" when each has seen what the other wrote, at an offset, through two openings of one handle.
 With --stay both wait afterwards, with the memory shared, and for each SIGUSR1 say "ok N" once more.
 With --small the driver puts the memory together with that of others.
+With --child-preload=PATH the process that opens the memory has this LD_PRELOAD, which may be empty.
 """
 
 import ctypes
+import os
 import signal
 import subprocess
 import sys
@@ -90,6 +92,9 @@ def parent():
     must("cuMemAlloc_v2", ctypes.byref(pointer), ctypes.c_size_t(SIZE))
     write(pointer.value + 4096, b"hello")
     must("cuIpcGetMemHandle", ctypes.byref(handle), pointer)
+    for argument in sys.argv:
+        if argument.startswith("--child-preload="):
+            os.environ["LD_PRELOAD"] = argument.partition("=")[2]
     with subprocess.Popen([sys.executable, __file__, "--child", bytes(handle).hex(), *sys.argv[1:]],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as other:
         if other.stdout.readline().strip() != "seen":

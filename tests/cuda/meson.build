@@ -41,6 +41,8 @@ endforeach
 if host_machine.cpu_family() == 'x86_64'
   test('gpumem-library-versions', python, args: [harness, files('library-versions.py')],
     depends: gpumem_preload, suite: 'unit', protocol: 'tap')
+  test('gpumem-entry-points', python, args: [harness, files('entry-points.py')], suite: 'unit',
+    protocol: 'tap', timeout: 660)
 endif
 
 # Where the preload library is (src/gpumem/).

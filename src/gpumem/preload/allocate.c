@@ -4,27 +4,15 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "gpumem/preload/captures.h"
 #include "gpumem/preload/driver.h"
 #include "gpumem/preload/memory.h"
 #include "gpumem/preload/service.h"
 
-static unsigned captures; /* number of streams that are being captured */
 /* Whether there may be mappings that were freed and still exist. Changed with the memory lock. */
 static atomic_bool some_freed;
 /* for each device a mask of those that may use its memory */
 static uint64_t peers[MEMORY_DEVICES_MAXIMUM];
-
-static bool allocate_captures_running(void)
-{
-    return __atomic_load_n(&captures, __ATOMIC_ACQUIRE) > 0;
-}
-
-static bool is_captured(stasis_cu_stream_is_capturing *ask, stasis_cu_stream stream)
-{
-    int status = 0;
-
-    return ask && ask(stream, &status) == STASIS_CU_SUCCESS && status != 0;
-}
 
 static uint64_t round_up(uint64_t size)
 {
@@ -111,7 +99,7 @@ bool allocate_await_freed(void)
 {
     stasis_cu_context context = NULL;
 
-    return some_freed && !allocate_captures_running() &&
+    return some_freed && !captures_are_running() &&
            driver.ctx_get_current(&context) == STASIS_CU_SUCCESS &&
            allocate_await_work(context) == STASIS_CU_SUCCESS;
 }
@@ -176,7 +164,7 @@ static struct memory_mapping *find_freed(bool may_wait)
     size_t count;
 
     /* During a capture, the driver must not be asked about events. */
-    if (!some_freed || allocate_captures_running())
+    if (!some_freed || captures_are_running())
         return NULL;
     count = memory_range(0, UINT64_MAX, &first);
     for (size_t i = 0; i < count; i++) {
@@ -289,7 +277,7 @@ stasis_cu_result allocate_mem_free(stasis_cu_pointer pointer)
     mapping = find_allocation(pointer);
     ours = mapping != NULL;
     /* Waiting is not allowed during a stream capture, so the memory is freed later. */
-    waits = ours && !allocate_captures_running();
+    waits = ours && !captures_are_running();
     if (waits) {
         context = mapping->context;
     } else if (ours) {
@@ -351,7 +339,7 @@ static stasis_cu_result free_in_order(stasis_cu_pointer pointer, stasis_cu_strea
     stasis_cu_context context = NULL;
 
     /* After a capture of another stream, allocate_free_late() waits for all work instead. */
-    if (!allocate_captures_running())
+    if (!captures_are_running())
         result = record_end_of_work(record, stream, &event, &context);
     if (result != STASIS_CU_SUCCESS)
         return result;
@@ -382,14 +370,14 @@ static bool is_allocation(stasis_cu_pointer pointer)
 /* A stream that is captured can free only memory of its graph. The driver refuses the rest. */
 stasis_cu_result allocate_mem_free_async(stasis_cu_pointer pointer, stasis_cu_stream stream)
 {
-    return is_allocation(pointer) && !is_captured(driver.stream_is_capturing, stream)
+    return is_allocation(pointer) && !captures_include(driver.stream_is_capturing, stream)
                ? free_in_order(pointer, stream, driver.event_record)
                : driver.mem_free_async(pointer, stream);
 }
 
 stasis_cu_result allocate_mem_free_async_ptsz(stasis_cu_pointer pointer, stasis_cu_stream stream)
 {
-    return is_allocation(pointer) && !is_captured(driver.stream_is_capturing_ptsz, stream)
+    return is_allocation(pointer) && !captures_include(driver.stream_is_capturing_ptsz, stream)
                ? free_in_order(pointer, stream, driver.event_record_ptsz)
                : driver.mem_free_async_ptsz(pointer, stream);
 }
@@ -432,66 +420,4 @@ stasis_cu_result allocate_ctx_enable_peer_access(stasis_cu_context peer, unsigne
         allow_peer_access(device, other);
     (void)driver.ctx_set_current(before);
     return result;
-}
-
-/* --- stream captures --- */
-
-static stasis_cu_result count_begin(stasis_cu_result result)
-{
-    if (result == STASIS_CU_SUCCESS)
-        (void)__atomic_fetch_add(&captures, 1, __ATOMIC_ACQ_REL);
-    return result;
-}
-
-/* Some errors mean that a broken capture has ended, and others that it goes on, for example because
- * another thread has begun it. So the driver is asked. */
-static stasis_cu_result end_capture(stasis_cu_stream_end_capture *end,
-                                    stasis_cu_stream_is_capturing *ask, stasis_cu_stream stream,
-                                    void **graph)
-{
-    bool before = is_captured(ask, stream);
-    stasis_cu_result result = end(stream, graph);
-
-    if (before && !is_captured(ask, stream) && allocate_captures_running())
-        (void)__atomic_fetch_sub(&captures, 1, __ATOMIC_ACQ_REL);
-    return result;
-}
-
-stasis_cu_result allocate_stream_begin_capture(stasis_cu_stream stream, int mode)
-{
-    return count_begin(driver.stream_begin_capture(stream, mode));
-}
-
-stasis_cu_result allocate_stream_begin_capture_ptsz(stasis_cu_stream stream, int mode)
-{
-    return count_begin(driver.stream_begin_capture_ptsz(stream, mode));
-}
-
-stasis_cu_result allocate_stream_begin_capture_to_graph(stasis_cu_stream stream, void *graph,
-                                                        const void *dependencies,
-                                                        const void *dependency_data,
-                                                        size_t dependency_count, int mode)
-{
-    return count_begin(driver.stream_begin_capture_to_graph(
-        stream, graph, dependencies, dependency_data, dependency_count, mode));
-}
-
-stasis_cu_result allocate_stream_begin_capture_to_graph_ptsz(stasis_cu_stream stream, void *graph,
-                                                             const void *dependencies,
-                                                             const void *dependency_data,
-                                                             size_t dependency_count, int mode)
-{
-    return count_begin(driver.stream_begin_capture_to_graph_ptsz(
-        stream, graph, dependencies, dependency_data, dependency_count, mode));
-}
-
-stasis_cu_result allocate_stream_end_capture(stasis_cu_stream stream, void **graph)
-{
-    return end_capture(driver.stream_end_capture, driver.stream_is_capturing, stream, graph);
-}
-
-stasis_cu_result allocate_stream_end_capture_ptsz(stasis_cu_stream stream, void **graph)
-{
-    return end_capture(driver.stream_end_capture_ptsz, driver.stream_is_capturing_ptsz, stream,
-                       graph);
 }

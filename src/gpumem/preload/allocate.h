@@ -11,10 +11,6 @@ stasis_cu_mem_alloc allocate_mem_alloc;
 stasis_cu_mem_free allocate_mem_free;
 stasis_cu_mem_free_async allocate_mem_free_async, allocate_mem_free_async_ptsz;
 stasis_cu_ctx_enable_peer_access allocate_ctx_enable_peer_access;
-stasis_cu_stream_begin_capture allocate_stream_begin_capture, allocate_stream_begin_capture_ptsz;
-stasis_cu_stream_begin_capture_to_graph allocate_stream_begin_capture_to_graph,
-    allocate_stream_begin_capture_to_graph_ptsz;
-stasis_cu_stream_end_capture allocate_stream_end_capture, allocate_stream_end_capture_ptsz;
 
 /* Maps an object at a new address, as an ordinary allocation of `requested` bytes in the current
  * context. allocate_unmap() undoes that and also drops the object. Call both with the memory lock

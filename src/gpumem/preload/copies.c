@@ -121,3 +121,153 @@ stasis_cu_result copies_copy_on_device_async_ptsz(stasis_cu_pointer to, stasis_c
     return copy_later(driver.copy_on_device_async_ptsz, driver.copy_peer_async_ptsz, to, from, size,
                       stream);
 }
+
+/* --- copies with attributes --- */
+
+/* The arguments of cuMemcpyBatchAsync, and the form of it that the program has called. */
+struct batch {
+    stasis_cu_pointer *to, *from;
+    size_t *sizes, count;
+    struct stasis_cu_copy_attributes *attributes;
+    size_t *firsts, attribute_count, *failed;
+    stasis_cu_stream stream;
+    stasis_cu_copy_batch_v1 *copy_v1; /* one of these two */
+    stasis_cu_copy_batch *copy;
+    bool per_thread; /* the default stream is that of the thread */
+};
+
+/* cuMemcpyPeerAsync has no attributes. They are hints, except for one order of access. */
+static stasis_cu_result copy_between_contexts(stasis_cu_pointer to, stasis_cu_pointer from,
+                                              size_t size, const struct sides *sides,
+                                              const struct stasis_cu_copy_attributes *attributes,
+                                              stasis_cu_stream stream, bool per_thread)
+{
+    stasis_cu_copy_peer_async *copy =
+        per_thread ? driver.copy_peer_async_ptsz : driver.copy_peer_async;
+    stasis_cu_stream_synchronize *wait =
+        per_thread ? driver.stream_synchronize_ptsz : driver.stream_synchronize;
+    stasis_cu_result result = copy(to, sides->to, from, sides->from, size, stream);
+
+    return result == STASIS_CU_SUCCESS && attributes->source_access_order ==
+                                              STASIS_CU_MEMCPY_SRC_ACCESS_ORDER_DURING_API_CALL
+               ? wait(stream)
+               : result;
+}
+
+static stasis_cu_result submit_batch(const struct batch *batch)
+{
+    if (batch->copy)
+        return batch->copy(batch->to, batch->from, batch->sizes, batch->count, batch->attributes,
+                           batch->firsts, batch->attribute_count, batch->stream);
+    return batch->copy_v1(batch->to, batch->from, batch->sizes, batch->count, batch->attributes,
+                          batch->firsts, batch->attribute_count, batch->failed, batch->stream);
+}
+
+/* A batch that lacks an argument is left to the driver, which refuses it. */
+static bool batch_needs_both_contexts(const struct batch *batch)
+{
+    struct sides sides;
+
+    if (!has_several_gpus() || !batch->to || !batch->from || !batch->sizes || !batch->attributes ||
+        !batch->firsts || batch->attribute_count == 0)
+        return false;
+    for (size_t i = 0; i < batch->count; i++) {
+        if (needs_both_contexts(batch->to[i], batch->from[i], &sides))
+            return true;
+    }
+    return false;
+}
+
+static stasis_cu_result submit_part(const struct batch *batch, size_t index, size_t attribute)
+{
+    struct batch part = *batch;
+    struct sides sides;
+    size_t first = 0;
+
+    part.to += index;
+    part.from += index;
+    part.sizes += index;
+    part.attributes += attribute;
+    part.firsts = &first;
+    part.count = part.attribute_count = 1;
+    return needs_both_contexts(*part.to, *part.from, &sides)
+               ? copy_between_contexts(*part.to, *part.from, *part.sizes, &sides, part.attributes,
+                                       part.stream, part.per_thread)
+               : submit_batch(&part);
+}
+
+/* The copies of a batch have no order, so they may be submitted one by one. */
+static stasis_cu_result copy_batch(const struct batch *batch)
+{
+    if (!batch_needs_both_contexts(batch))
+        return submit_batch(batch);
+    for (size_t i = 0, attribute = 0; i < batch->count; i++) {
+        stasis_cu_result result;
+
+        if (attribute + 1 < batch->attribute_count && batch->firsts[attribute + 1] == i)
+            attribute++;
+        result = submit_part(batch, i, attribute);
+        if (result != STASIS_CU_SUCCESS && batch->failed)
+            *batch->failed = i;
+        if (result != STASIS_CU_SUCCESS)
+            return result;
+    }
+    return STASIS_CU_SUCCESS;
+}
+
+stasis_cu_result copies_batch_v1(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
+                                 size_t count, struct stasis_cu_copy_attributes *attributes,
+                                 size_t *firsts, size_t attribute_count, size_t *failed,
+                                 stasis_cu_stream stream)
+{
+    return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
+                                      failed, stream, driver.copy_batch_v1, NULL, false});
+}
+
+stasis_cu_result copies_batch_v1_ptsz(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
+                                      size_t count, struct stasis_cu_copy_attributes *attributes,
+                                      size_t *firsts, size_t attribute_count, size_t *failed,
+                                      stasis_cu_stream stream)
+{
+    return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
+                                      failed, stream, driver.copy_batch_v1_ptsz, NULL, true});
+}
+
+stasis_cu_result copies_batch(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
+                              size_t count, struct stasis_cu_copy_attributes *attributes,
+                              size_t *firsts, size_t attribute_count, stasis_cu_stream stream)
+{
+    return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
+                                      NULL, stream, NULL, driver.copy_batch, false});
+}
+
+stasis_cu_result copies_batch_ptsz(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
+                                   size_t count, struct stasis_cu_copy_attributes *attributes,
+                                   size_t *firsts, size_t attribute_count, stasis_cu_stream stream)
+{
+    return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
+                                      NULL, stream, NULL, driver.copy_batch_ptsz, true});
+}
+
+stasis_cu_result copies_with_attributes(stasis_cu_pointer to, stasis_cu_pointer from, size_t size,
+                                        struct stasis_cu_copy_attributes *attributes,
+                                        stasis_cu_stream stream)
+{
+    struct sides sides;
+
+    return attributes && needs_both_contexts(to, from, &sides)
+               ? copy_between_contexts(to, from, size, &sides, attributes, stream, false)
+               : driver.copy_with_attributes(to, from, size, attributes, stream);
+}
+
+stasis_cu_result copies_with_attributes_ptsz(stasis_cu_pointer to, stasis_cu_pointer from,
+                                             size_t size,
+                                             struct stasis_cu_copy_attributes *attributes,
+                                             stasis_cu_stream stream)
+{
+    struct sides sides;
+
+    return attributes && needs_both_contexts(to, from, &sides)
+               ? copy_between_contexts(to, from, size, &sides, attributes, stream, true)
+               : driver.copy_with_attributes_ptsz(to, from, size, attributes, stream);
+}

@@ -10,3 +10,6 @@ stasis_cu_copy copies_copy, copies_copy_ptds;
 stasis_cu_copy copies_copy_on_device, copies_copy_on_device_ptds;
 stasis_cu_copy_async copies_copy_async, copies_copy_async_ptsz;
 stasis_cu_copy_async copies_copy_on_device_async, copies_copy_on_device_async_ptsz;
+stasis_cu_copy_batch_v1 copies_batch_v1, copies_batch_v1_ptsz;
+stasis_cu_copy_batch copies_batch, copies_batch_ptsz;
+stasis_cu_copy_with_attributes copies_with_attributes, copies_with_attributes_ptsz;

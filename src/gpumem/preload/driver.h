@@ -68,6 +68,19 @@ struct driver {
     stasis_cu_stream_begin_capture_to_graph *stream_begin_capture_to_graph_ptsz;
     stasis_cu_stream_end_capture *stream_end_capture, *stream_end_capture_ptsz;
     stasis_cu_stream_is_capturing *stream_is_capturing, *stream_is_capturing_ptsz;
+    /* The rest may be NULL. */
+    stasis_cu_copy_batch *copy_batch, *copy_batch_ptsz;
+    stasis_cu_copy_batch_v1 *copy_batch_v1, *copy_batch_v1_ptsz;
+    stasis_cu_copy_with_attributes *copy_with_attributes, *copy_with_attributes_ptsz;
+    stasis_cu_stream_begin_capture_to_cig *stream_begin_capture_to_cig,
+        *stream_begin_capture_to_cig_ptsz;
+    stasis_cu_stream_capture_step *stream_begin_capture_v1, *stream_begin_capture_v1_ptsz;
+    stasis_cu_stream_begin_recapture *stream_begin_recapture, *stream_begin_recapture_ptsz;
+    stasis_cu_stream_capture_step *stream_end_capture_to_cig, *stream_end_capture_to_cig_ptsz;
+    stasis_cu_endpoint_create *endpoint_create;
+    stasis_cu_endpoint_import *endpoint_import;
+    stasis_cu_endpoint_destroy *endpoint_destroy;
+    stasis_cu_endpoint_bind_mem *endpoint_bind_mem;
 };
 
 extern struct driver driver;

@@ -6,6 +6,7 @@
 
 #include "gpumem/preload/allocate.h"
 #include "gpumem/preload/attributes.h"
+#include "gpumem/preload/captures.h"
 #include "gpumem/preload/contexts.h"
 #include "gpumem/preload/copies.h"
 #include "gpumem/preload/driver.h"
@@ -59,12 +60,26 @@ static const struct {
     REPLACE(copy_async_ptsz, copies_copy_async_ptsz),
     REPLACE(copy_on_device_async, copies_copy_on_device_async),
     REPLACE(copy_on_device_async_ptsz, copies_copy_on_device_async_ptsz),
-    REPLACE(stream_begin_capture, allocate_stream_begin_capture),
-    REPLACE(stream_begin_capture_ptsz, allocate_stream_begin_capture_ptsz),
-    REPLACE(stream_begin_capture_to_graph, allocate_stream_begin_capture_to_graph),
-    REPLACE(stream_begin_capture_to_graph_ptsz, allocate_stream_begin_capture_to_graph_ptsz),
-    REPLACE(stream_end_capture, allocate_stream_end_capture),
-    REPLACE(stream_end_capture_ptsz, allocate_stream_end_capture_ptsz),
+    REPLACE(copy_batch, copies_batch),
+    REPLACE(copy_batch_ptsz, copies_batch_ptsz),
+    REPLACE(copy_batch_v1, copies_batch_v1),
+    REPLACE(copy_batch_v1_ptsz, copies_batch_v1_ptsz),
+    REPLACE(copy_with_attributes, copies_with_attributes),
+    REPLACE(copy_with_attributes_ptsz, copies_with_attributes_ptsz),
+    REPLACE(stream_begin_capture, captures_begin_capture),
+    REPLACE(stream_begin_capture_ptsz, captures_begin_capture_ptsz),
+    REPLACE(stream_begin_capture_to_graph, captures_begin_capture_to_graph),
+    REPLACE(stream_begin_capture_to_graph_ptsz, captures_begin_capture_to_graph_ptsz),
+    REPLACE(stream_end_capture, captures_end_capture),
+    REPLACE(stream_end_capture_ptsz, captures_end_capture_ptsz),
+    REPLACE(stream_begin_capture_to_cig, captures_begin_capture_to_cig),
+    REPLACE(stream_begin_capture_to_cig_ptsz, captures_begin_capture_to_cig_ptsz),
+    REPLACE(stream_begin_capture_v1, captures_begin_capture_v1),
+    REPLACE(stream_begin_capture_v1_ptsz, captures_begin_capture_v1_ptsz),
+    REPLACE(stream_begin_recapture, captures_begin_recapture),
+    REPLACE(stream_begin_recapture_ptsz, captures_begin_recapture_ptsz),
+    REPLACE(stream_end_capture_to_cig, captures_end_capture_to_cig),
+    REPLACE(stream_end_capture_to_cig_ptsz, captures_end_capture_to_cig_ptsz),
     REPLACE(ipc_get_mem_handle, ipc_get_mem_handle),
     REPLACE(ipc_open_mem_handle, ipc_open_mem_handle),
     REPLACE(ipc_close_mem_handle, ipc_close_mem_handle),
@@ -81,6 +96,10 @@ static const struct {
     REPLACE(multicast_add_device, handles_multicast_add_device),
     REPLACE(multicast_bind_mem, handles_multicast_bind_mem),
     REPLACE(multicast_bind_mem_v2, handles_multicast_bind_mem_v2),
+    REPLACE(endpoint_create, handles_endpoint_create),
+    REPLACE(endpoint_import, handles_endpoint_import),
+    REPLACE(endpoint_destroy, handles_endpoint_destroy),
+    REPLACE(endpoint_bind_mem, handles_endpoint_bind_mem),
 };
 
 void *functions_replace(void *function)

@@ -14,6 +14,8 @@
 /* The upper bits of this library's handles. No handle of the driver has them. */
 #define HANDLE_MARK UINT64_C(0x57a5150000000000)
 #define HANDLE_MARK_BITS UINT64_C(0xffffff0000000000)
+/* With the number of a logical endpoint, its entry in the list of unmovable.h. */
+#define ENDPOINT_MARK UINT64_C(0x57a5160000000000)
 
 static stasis_cu_handle handle_of(uint32_t object)
 {
@@ -419,4 +421,48 @@ stasis_cu_result handles_multicast_bind_mem_v2(stasis_cu_handle multicast, stasi
 {
     return driver.multicast_bind_mem_v2(multicast, device, offset, real_handle(handle),
                                         handle_offset, size, flags);
+}
+
+/* An endpoint would stay bound to the memory of before a checkpoint. */
+static stasis_cu_result note_endpoint(uint32_t endpoint, stasis_cu_result result)
+{
+    if (result == STASIS_CU_SUCCESS && service_is_ready()) {
+        memory_lock();
+        unmovable_add(ENDPOINT_MARK | endpoint, GPUMEM_UNMOVABLE_OTHER, true);
+        memory_unlock();
+    }
+    return result;
+}
+
+stasis_cu_result handles_endpoint_create(uint32_t endpoint, const void *properties)
+{
+    return note_endpoint(endpoint, driver.endpoint_create(endpoint, properties));
+}
+
+stasis_cu_result handles_endpoint_import(uint32_t endpoint, const void *handle, int type)
+{
+    return note_endpoint(endpoint, driver.endpoint_import(endpoint, handle, type));
+}
+
+stasis_cu_result handles_endpoint_destroy(uint32_t endpoint)
+{
+    stasis_cu_result result = driver.endpoint_destroy(endpoint);
+
+    memory_lock();
+    if (result == STASIS_CU_SUCCESS)
+        unmovable_release(ENDPOINT_MARK | endpoint);
+    memory_unlock();
+    return result;
+}
+
+stasis_cu_result handles_endpoint_bind_mem(uint32_t endpoint, stasis_cu_device device,
+                                           uint64_t offset, stasis_cu_handle handle,
+                                           uint64_t handle_offset, uint64_t size,
+                                           unsigned long long flags)
+{
+    stasis_cu_handle real = real_handle(handle);
+
+    return handle && !real ? STASIS_CU_ERROR_INVALID_VALUE
+                           : driver.endpoint_bind_mem(endpoint, device, offset, real, handle_offset,
+                                                      size, flags);
 }
