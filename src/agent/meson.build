@@ -1,5 +1,5 @@
 agent_dependencies = [basic, jansson, http_listener, loop, proc, protocol, criu, image, store, container, capture,
-                      restore, kube, seccomp]
+                      restore, kube, pods, seccomp]
 agent_lib = static_library('agent',
   'channel.c', 'settings.c',
   'executor/executor.c',
@@ -8,7 +8,7 @@ agent_lib = static_library('agent',
   'node/reports.c', 'node/results.c', 'node/step.c',
   'operations/capture.c', 'operations/check.c', 'operations/notify.c', 'operations/operation.c', 'operations/prefetch.c',
   'operations/restore-context.c', 'operations/restore.c', 'operations/run.c', 'operations/storage.c',
-  'operations/target.c',
+  'operations/target.c', 'operations/validity.c',
   'process/cgroups.c', 'process/confine.c', 'process/memory.c',
   'reconciler/backlog.c', 'reconciler/effects.c', 'reconciler/pods.c', 'reconciler/reconciler.c',
   'reconciler/reports.c',

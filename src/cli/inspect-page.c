@@ -149,7 +149,7 @@ static void put_details(FILE *stream, const struct snapshot *snapshot)
         put_fact(stream, "Input and output", text_copy(view_text(manifest, "workload.stdio", "")));
     put_fact(stream, "TCP connections", text_copy(view_text(manifest, "workload.tcp", "?")));
     put_fact(stream, "Source",
-             text_format("%s, Linux %s, %s, %s", view_text(manifest, "source.host", "?"),
+             text_format("%s, Linux %s, %s, %s", view_host(manifest),
                          view_text(manifest, "source.kernel", "?"),
                          view_text(manifest, "source.architecture", "?"),
                          view_text(manifest, "source.cpu_model", "?")));

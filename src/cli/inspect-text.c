@@ -55,7 +55,7 @@ static void print_facts(FILE *stream, const struct snapshot *snapshot)
                                json_array_size(view_value(manifest, "group.versions")),
                                json_array_size(view_value(manifest, "group.connections"))));
     print_fact(stream, "source",
-               text_format("%s, Linux %s, %s", view_text(manifest, "source.host", "?"),
+               text_format("%s, Linux %s, %s", view_host(manifest),
                            view_text(manifest, "source.kernel", "?"),
                            view_text(manifest, "source.architecture", "?")));
     print_fact(stream, "cpu", text_copy(view_text(manifest, "source.cpu_model", "?")));
@@ -245,6 +245,42 @@ static void print_rootfs(FILE *stream, const json_t *container)
     print_text(stream, "files", json_is_object(rootfs) ? line : "not saved");
 }
 
+static void print_names(FILE *stream, const char *title, const char *prefix, const json_t *object)
+{
+    const char *name;
+    json_t *unused;
+
+    json_object_foreach((json_t *)object, name, unused)
+    {
+        CLEANUP(free_ptr) char *line = text_format("%s%s", prefix, name);
+
+        print_text(stream, title, line);
+    }
+}
+
+/* What a restore into a pod compares. The record has no values. */
+static void print_template(FILE *stream, const json_t *record)
+{
+    const char *point;
+    json_t *volume;
+
+    if (!json_is_object(record))
+        return;
+    (void)fprintf(stream, "\nTemplate (a target needs the same)\n");
+    print_text(stream, "command", view_value(record, "command") ? "with arguments" : "not known");
+    print_names(stream, "variable", "", view_value(record, "variables"));
+    json_object_foreach((json_t *)view_value(record, "volumes"), point, volume)
+    {
+        const char *problem = view_text(volume, "problem", "");
+        CLEANUP(free_ptr)
+        char *line = text_format("%s (%s%s%s)", point, view_text(volume, "kind", "?"),
+                                 *problem ? ", " : "", problem);
+
+        print_text(stream, "volume", line);
+        print_names(stream, "file", point, view_value(volume, "files"));
+    }
+}
+
 static void print_container(FILE *stream, const json_t *manifest, bool verbose)
 {
     const json_t *container = view_value(manifest, "container");
@@ -269,6 +305,7 @@ static void print_container(FILE *stream, const json_t *manifest, bool verbose)
                        : "?");
     print_rootfs(stream, container);
     print_mounts(stream, container);
+    print_template(stream, view_value(container, "template"));
 }
 
 void inspect_text(FILE *stream, const struct snapshot *snapshot, bool verbose)

@@ -108,6 +108,11 @@ char *view_environment(const json_t *manifest)
     return join_distinct_texts(view_array(manifest, "environment_names"), "");
 }
 
+const char *view_host(const json_t *manifest)
+{
+    return view_text(manifest, "container.node", view_text(manifest, "source.host", "?"));
+}
+
 char *view_criu_version(const json_t *manifest)
 {
     const json_t *value = view_value(manifest, "criu.version");

@@ -29,6 +29,9 @@ char *view_command(const json_t *value);
 char *view_ports(const json_t *manifest);
 char *view_environment(const json_t *manifest);
 
+/* The machine of the source: the node of a pod, and not the pod of its agent. Borrowed. */
+const char *view_host(const json_t *manifest);
+
 /* The version of CRIU, such as "4.2.1". Older manifests contain the number 40201 instead. The
  * caller frees it. */
 char *view_criu_version(const json_t *manifest);

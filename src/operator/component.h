@@ -9,8 +9,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Labels of the objects of a component. */
-#define LABEL_GRAPH "nvidia.com/dynamo-graph-deployment-name"
+#include "protocol/vocabulary.h"
+
+/* Labels of the objects of a component, besides LABEL_GRAPH. */
 #define LABEL_COMPONENT "nvidia.com/dynamo-component"
 #define LABEL_COMPONENT_TYPE "nvidia.com/dynamo-component-type"
 #define LABEL_WORKER_HASH "nvidia.com/dynamo-worker-hash"

@@ -85,6 +85,13 @@ static json_t *template_with_restore(const struct component *component, const js
         checkpoint->hopeless = true;
         checkpoint->reason = text_copy(error.message);
     }
+    /* The checkpoint is of this very template, so a difference is a changed ConfigMap or Secret.
+     * One that is shared by its identity has its id as name. */
+    if (checkpoint->ready && !component->reference &&
+        !text_equal(checkpoint->name, checkpoint->id) &&
+        !kube_annotation(later, ANNOTATION_TEMPLATE_CHECK))
+        (void)json_object_set_new(kube_get(later, "metadata", "annotations"),
+                                  ANNOTATION_TEMPLATE_CHECK, json_string("refuse"));
     return later;
 }
 

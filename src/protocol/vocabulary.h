@@ -36,8 +36,15 @@
 
 /* An annotation with the containers into which a PodSnapshot is restored: "SOURCE=TARGET,...". */
 #define ANNOTATION_CONTAINER_MAP "nvidia.com/restore-container-map"
-/* An annotation: "true" allows a restore into another image than that of the snapshot. */
+/* An annotation: "true" allows a restore into another image or template than the snapshot's. */
 #define ANNOTATION_SKIP_COMPATIBILITY "nvidia.com/snapshot-skip-compat-check"
+/* Annotations of a target (docs/validity.md): "refuse" or "warn" if its template differs from that
+ * of the source, and patterns of the variables and paths that are not compared. */
+#define ANNOTATION_TEMPLATE_CHECK "nvidia.com/snapshot-template-check"
+#define ANNOTATION_MAY_DIFFER "nvidia.com/snapshot-may-differ"
+
+/* A label of the pods of a DynamoGraphDeployment: its name. */
+#define LABEL_GRAPH "nvidia.com/dynamo-graph-deployment-name"
 
 #define ANNOTATION_VERSION "nvidia.com/snapshot-artifact-version"
 #define ANNOTATION_TARGETS "nvidia.com/snapshot-target-containers"

@@ -40,6 +40,7 @@ class Cluster:
                           "reason": reason, "message": message}
         self.token = token
         self.objects = {}
+        self.forbidden = None  # a path
         self.job = None  # the last that was created
         self.watched = False  # whether the Job was asked for after its creation
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
@@ -58,6 +59,8 @@ class Cluster:
     def handle(self, method, path, body, headers):
         if self.token and headers.get("Authorization") != f"Bearer {self.token}":
             return 401, {"message": "who are you?"}
+        if path == self.forbidden:
+            return 403, {"message": "not for you"}
         if method == "POST":
             path += "/" + body["metadata"]["name"]
             if path in self.objects:
@@ -131,6 +134,46 @@ def test_a_checkpoint_prints_lines():
         equal(lines[:4], ["status=completed", "namespace=usual", "name=worker", "checkpoint_job=worker-checkpoint"])
         assert re.fullmatch(r"checkpoint_id=manual-snapshot-\d{19}", lines[4]), lines
         equal(lines[5:], [f"checkpoint_location=/checkpoints/{lines[4].partition('=')[2]}"])
+
+
+WITH_OBJECTS = """\
+{apiVersion: v1, kind: ConfigMap, metadata: {name: limits}, data: {context: "2048", slots: "1"}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {key: key-two}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: unused}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: models}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: worker}
+spec:
+  containers: [{name: main, image: i, envFrom: [{configMapRef: {name: limits}}]}]
+  volumes:
+    - {name: a, projected: {sources: [{secret: {name: keys}}]}}
+    - {name: b, persistentVolumeClaim: {claimName: models}}
+"""
+
+
+def test_objects_of_the_manifest_come_first():
+    space = "/api/v1/namespaces/usual"
+    applied = {"kubectl.kubernetes.io/last-applied-configuration": '{"data": {"old": "1"}}'}
+    with Cluster(*SAVED) as cluster:
+        cluster.objects[f"{space}/configmaps/limits"] = {
+            "metadata": {"annotations": applied}, "data": {"context": "1024", "slots": "1", "old": "1"}}
+        cluster.objects[f"{space}/secrets/keys"] = {"data": {"key": "a2V5LW9uZQ=="}}
+        done = cluster.run("checkpoint", "--ready-by", "probe", manifest=WITH_OBJECTS)
+        contains(done.stderr, "code: manifest-not-applied",
+                 "first: ConfigMap 'limits' differs in old, context; Secret 'keys' differs in key; "
+                 "PersistentVolumeClaim 'models' is missing\n")
+        equal((done.returncode, cluster.job), (1, None))
+        cluster.objects[f"{space}/configmaps/limits"]["data"] = {"context": "2048", "slots": "1", "added": "1"}
+        cluster.objects[f"{space}/secrets/keys"] = {"data": {"key": "a2V5LXR3bw=="}}
+        cluster.forbidden = f"{space}/persistentvolumeclaims/models"
+        done = cluster.run("checkpoint", "--ready-by", "probe", manifest=WITH_OBJECTS)
+        equal(done.returncode, 0, done.stderr)
+        contains(done.stderr, "note: Could not compare PersistentVolumeClaim 'models'")
 
 
 def test_a_checkpoint_as_json():

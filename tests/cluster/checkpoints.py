@@ -277,10 +277,10 @@ def wait_condition(cluster, kind, name, condition, timeout=90):
     return product.condition_of(found, condition)
 
 
-def copy_of(name, snapshot):
+def copy_of(name, snapshot, command=shapes.PROGRAM):
     """A pod that waits, and names only a PodSnapshot."""
-    pod = shapes.pod(name, "control", "", command=shapes.WAITING)
-    pod["metadata"] = {"name": name, "annotations": {"nvidia.com/restore-from": snapshot}}
+    pod = shapes.pod(name, "control", "", command=[shapes.WAITING[0], *command])
+    pod["metadata"] = {"name": name, "annotations": {"nvidia.com/restore-from": snapshot, **shapes.OWN_NAME}}
     return pod
 
 
@@ -303,7 +303,7 @@ def test_snapshot_job(cluster, _):
             "command": ["sh", "-c", f"sleep 10; exec {' '.join(shapes.PROGRAM)}"]}
     job = {"apiVersion": "nvidia.com/v1alpha1", "kind": "SnapshotJob", "metadata": {"name": "made"},
            "spec": {"podSnapshotTemplate": {}, "podTemplate": {"spec": {"containers": [slow]}}}}
-    shapes.apply(cluster, NAMESPACE, job, copy_of("early", "made"))
+    shapes.apply(cluster, NAMESPACE, job, copy_of("early", "made", slow["command"]))
     cluster.wait_for("pod", "early", lambda pod: (product.condition_of(pod, "nvidia.com/Restored") or {}).get(
         "reason") == "RestoreInProgress", NAMESPACE)
     expect(wait_condition(cluster, "snapjob", "made", "Completed")["reason"] == "CaptureCompleted", "its reason")
@@ -319,6 +319,7 @@ def test_pod_snapshot(cluster, installed):
     """A PodSnapshot of a running pod; its snapshot goes with it. A pod that can't be saved is left alone"""
     source = shapes.pod("running", "control", "", command=shapes.PROGRAM)
     source["metadata"] = {"name": "running"}
+    source["spec"]["containers"][0]["env"] = [{"name": "DYN_SNAPSHOT_CONTROL_DIR", "value": shapes.CONTROL}]
     source["spec"]["containers"][0]["readinessProbe"] = {
         "exec": {"command": ["cat", shapes.READY["control"]]}, "periodSeconds": 1}
     plain = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "plain"}, "spec": {"containers": [

@@ -20,6 +20,7 @@ from product import NAMESPACE, events_of, pod_of_job, wait_event, wait_job  # no
 from harness import Failure, equal, expect  # noqa: E402
 from restores import (CHECKPOINT, CONTAINER, STATUS, TRACED, annotations_of, damage, end_with,  # noqa: E402
                       expect_cold, expect_ended_once, expect_restored, failures, save)
+from templates import test_template, test_updated_source  # noqa: E402
 from watch import Watch  # noqa: E402
 
 
@@ -426,7 +427,8 @@ def test_bad_requests(cluster, product_):
         expect(len(told) == 1 and told[0].get("count", 1) == 1, f"one event of {name}, seen {told}")
 
 
-TESTS = [test_first_steps, test_not_ready, test_chrek, test_signals, test_control, test_group, test_secrets,
+TESTS = [test_first_steps, test_not_ready, test_chrek, test_signals, test_control, test_group,
+         test_secrets, test_template, test_updated_source,
          test_prefetch, test_not_restorable, test_tried_again, test_late_agent, test_cure,
          test_ends_at_once, test_ends_meanwhile, test_refused, test_failed_capture, test_bad_requests, *STORAGE_TESTS]
 

@@ -19,6 +19,8 @@ TARGET = {"chrek": "nvidia.com/chrek-is-restore-target",
           "signals": "nvidia.com/snapshot-is-restore-target",
           "control": "nvidia.com/snapshot-is-restore-target"}
 TARGETS = "nvidia.com/snapshot-target-containers"
+# The program reads its name from the environment of the pod that it is restored into.
+OWN_NAME = {"nvidia.com/snapshot-may-differ": "COPY"}
 # A program with so much in memory that saving it takes a while.
 LARGE = ["python3", "-c", "import os, runpy; hold = [os.urandom(1 << 20) * 4 for _ in range(60)]; "
          "runpy.run_path('/app/your_app.py', run_name='__main__')"]
@@ -81,7 +83,7 @@ def pod(name, protocol, snapshot, *, node=None, command=ASLEEP, containers=("mai
     known = {"DYN_CHECKPOINT_HASH": snapshot} if protocol == "chrek" else {}
     made = [container(one, protocol, command, {**known, "COPY": f"{name}.{one}", **(env or {})},
                       volumeMounts=mounts, image=image) for one in containers]
-    annotations = dict(annotations or {})
+    annotations = {**OWN_NAME, **(annotations or {})}
     if len(containers) > 1:
         annotations[TARGETS] = ", ".join(containers)
     labels = {TARGET[protocol]: "true", **identity(protocol, snapshot)}

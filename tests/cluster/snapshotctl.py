@@ -69,7 +69,8 @@ def pod(name, command=shapes.PROGRAM, image=shapes.CHECKPOINT_IMAGE, env=None, *
     """A manifest that knows nothing of agents."""
     container = {"name": "main", "image": image, "imagePullPolicy": "IfNotPresent", "command": command,
                  "env": [{"name": key, "value": value} for key, value in (env or {}).items()]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": NAMESPACE},
+    metadata = {"name": name, "namespace": NAMESPACE, "annotations": dict(shapes.OWN_NAME)}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata,
             "spec": {"terminationGracePeriodSeconds": 2, "containers": [container], **more}}
 
 
@@ -279,7 +280,8 @@ def test_admission(cluster):
     said = succeed(cluster, "checkpoint", "-f", "-", "--checkpoint-id", "named", manifest=pod("named"))
     model = model_of(wait_log(cluster, pod_of_job(cluster, said["checkpoint_job"]), "saved; the job is done"))
     made = pod("named", env={"COPY": "named.main"})
-    template = {"metadata": {"labels": {"app": "named"}, "annotations": {"nvidia.com/restore-from": "named"}},
+    template = {"metadata": {"labels": {"app": "named"},
+                             "annotations": {"nvidia.com/restore-from": "named", **shapes.OWN_NAME}},
                 "spec": made["spec"]}
     # A policy is in force some moments after it was made.
     wait_until(lambda: admitted(cluster, {"name": "a"}, restore_from="x")[1], "the policy to be in force", 30)

@@ -82,8 +82,9 @@ static void remove_older(struct operation *operation)
     error_done(&error);
 }
 
-/* Whether the requested version is already complete. */
-static bool has_snapshot(const struct operation *operation)
+/* Whether the requested version is already complete. If so, compares the container with its
+ * source. */
+static bool has_snapshot(struct operation *operation)
 {
     CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
     const struct order *order = operation->order;
@@ -92,8 +93,10 @@ static bool has_snapshot(const struct operation *operation)
         return false;
     for (size_t i = 0; i < list.count; i++) {
         if (list.entries[i].state == SNAPSHOT_COMPLETE &&
-            text_equal(list.entries[i].version, order->version))
+            text_equal(list.entries[i].version, order->version)) {
+            operation_compare_existing(operation, list.entries[i].container);
             return true;
+        }
     }
     return false;
 }
@@ -148,7 +151,9 @@ static int capture_container(struct operation *operation, struct error *error)
 
     /* The agent's pod has another host name than its node. */
     (void)json_object_set_new(facts, "node", json_string(operation->settings->node));
-    r = capture_run(&request, &result, error);
+    r = operation_record_template(operation, facts, error);
+    if (r == 0)
+        r = capture_run(&request, &result, error);
     /* A waiting client may be a part of the workload, so this is the last resort. */
     if (error_is(error, "tcp-backlog") && operation->settings->skip_in_flight && !request.group) {
         error_done(error);

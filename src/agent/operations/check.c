@@ -135,6 +135,7 @@ int operation_query_pod(struct operation *operation, struct error *error)
 
 void operation_query_done(struct operation *operation)
 {
+    json_decref(STEAL_PTR(operation->pod));
     close_fd(&operation->answer);
     child_kill(&operation->query_pid);
 }
@@ -178,7 +179,8 @@ static int wait_for_pod(struct operation *operation, struct pod **ret_pod, struc
     if (r == 0 && !json_object_get(answer, "pod"))
         r = error_from_json(answer, error);
     if (r == 0) {
-        *ret_pod = pod_read(json_object_get(answer, "pod"));
+        operation->pod = json_incref(json_object_get(answer, "pod"));
+        *ret_pod = pod_read(operation->pod);
         if (!*ret_pod)
             r = error_set(error, "kube-protocol", EBADMSG,
                           "The API server did not send a valid pod");

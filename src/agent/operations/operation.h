@@ -6,6 +6,7 @@
  * A result is a JSON object with "ok". A failure also has "code", "message" and "cure". Optional:
  * "snapshot", "path", "bytes", "seconds", "frozen_seconds", "phases", "pid", "container_id",
  * "first_process" (of the container), "snapshots", "notes" (warnings for the user),
+ * "differences" (from the source of a snapshot that exists already),
  * "already" (there was nothing to do), "not_running" (no attempt was made, as the container does
  * not run or was not found yet), "ended" (the container was killed), "final" (there must be no
  * other attempt: it would fail again, or the workload was notified of the failure), "refused" (the
@@ -36,6 +37,7 @@ struct operation {
     const struct outcome *outcome;
     const struct agent_settings *settings;
     struct container container;
+    json_t *pod; /* from the API server, after operation_check_pod(); NULL: a request by HTTP */
     bool target_waits;   /* the container of a restore has an entry point that waits for it */
     char *store_path;    /* directory of the snapshots, as this process sees it */
     struct store *store; /* opened from `store_path` */
@@ -86,6 +88,16 @@ int operation_find_container(struct operation *operation, struct error *error);
 
 /* Fails with the problem of an invalid request. 0: the request is valid. */
 int operation_check_request(struct operation *operation, struct error *error);
+
+/* Adds the record of the container's template to `facts` (validity.c). */
+int operation_record_template(struct operation *operation, json_t *facts, struct error *error);
+
+/* Adds to the result in what the container differs from the source of a snapshot that exists
+ * already. `saved`: the member `container` of its manifest. */
+void operation_compare_existing(struct operation *operation, const json_t *saved);
+
+/* The member `check` of a request to restore. `context`: the operation. "target-template" */
+int operation_check_template(void *context, const struct snapshot *snapshot, struct error *error);
 
 /* Finds and opens the directory with the snapshots (storage.c). */
 int operation_open_store(struct operation *operation, struct error *error);

@@ -45,6 +45,15 @@ static const char *const names[] = {
     "PROMETHEUS_ENDPOINT",
 };
 
+bool restore_context_has_variable(const char *name)
+{
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (text_equal(name, names[i]))
+            return true;
+    }
+    return false;
+}
+
 /* null: the worker removes the variable that it has from its source. */
 static char *describe_environment(const char *environment, size_t length)
 {

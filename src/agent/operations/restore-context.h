@@ -8,6 +8,9 @@
 #include "basic/error.h"
 #include "container/runtime.h"
 
+/* Whether the file has this variable. */
+bool restore_context_has_variable(const char *name);
+
 /* Writes the file in the control directory, unless it exists. Dynamo's own entry point writes it,
  * too. It has the variables that Dynamo has published for this purpose, and no other, because the
  * environment may contain secrets. "container-deliver", "container-not-running" */

@@ -99,6 +99,8 @@ struct container_restore_request operation_restore_request(struct operation *ope
         .append_output = operation->settings->append_output,
         .waits = operation->target_waits,
         .marker = order->marker,
+        .check = operation_check_template,
+        .check_context = operation,
     };
 }
 

@@ -73,6 +73,10 @@ static char *success_text(enum request_kind kind, const json_t *result)
     if (kind == REQUEST_RESTORE && !snapshot)
         return text_copy("The container was restored already");
     snapshot = snapshot ? snapshot : "";
+    if (kube_text(result, "differences"))
+        return text_format("Nothing was saved, because snapshot %s exists already, and it does not "
+                           "fit this container: %s. Use another id or version",
+                           snapshot, kube_text(result, "differences"));
     if (json_is_true(json_object_get(result, "already")))
         return text_format("Nothing was saved, because snapshot %s exists already. If the program "
                            "has changed since, use another id or version",

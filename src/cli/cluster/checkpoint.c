@@ -10,6 +10,8 @@
 #include "cli/cluster/cluster.h"
 #include "kube/object.h"
 #include "pods/checkpoint.h"
+#include "pods/dependencies.h"
+#include "pods/pod-manifest.h"
 
 /* The same default name as that of Dynamo Snapshot's snapshotctl. */
 static char *default_checkpoint_id(const struct cluster *cluster)
@@ -47,18 +49,25 @@ int command_checkpoint_pod(const struct invocation *invocation, struct error *er
 {
     CLEANUP(cluster_done) struct cluster cluster = {0};
     CLEANUP(free_ptr) char *id = NULL;
-    json_auto_t *pod = NULL;
+    json_auto_t *objects = NULL, *pod = NULL;
     const char *given = NULL;
     int r = cluster_read_id(invocation, &given, error);
 
     if (r == 0)
-        r = cluster_read_pod(invocation, &pod, error);
+        r = pod_manifest_read(option_text(invocation, "manifest"), &objects, error);
+    if (r == 0)
+        r = pod_manifest_take(objects, &pod, error);
+    if (r == 0)
+        cluster_choose_seccomp(invocation, pod);
     interrupt_catch();
     if (r == 0)
         r = cluster_open(invocation, &cluster, error);
     if (r < 0)
         return r;
     cluster_set_namespace(&cluster, pod);
+    r = pod_dependencies_check(cluster.client, pod, objects, invocation->reporter, error);
+    if (r < 0)
+        return r;
     id = given ? text_copy(given) : default_checkpoint_id(&cluster);
     return save_pod(invocation, &cluster, pod, id, error);
 }

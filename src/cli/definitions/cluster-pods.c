@@ -81,7 +81,8 @@ static const struct option_definition checkpoint_options[] = {
      .required = true,
      .help = "Manifest of the pod in YAML or JSON; - means standard input",
      .more = "The file contains a Pod, or an object that creates pods, such as a Deployment; then "
-             "one additional pod is started. Other objects in the file are ignored. `kubectl get "
+             "one additional pod is started. It gets ConfigMaps, Secrets and claims from the "
+             "cluster, so those of the file must be applied first. `kubectl get "
              "pod NAME -o yaml` prints the manifest of an existing pod.",
      .example = "snapshotctl checkpoint --manifest worker.yaml"},
     OPTION_NAMESPACE(CHECKPOINT),

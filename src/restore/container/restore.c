@@ -223,6 +223,8 @@ static int check_snapshot(struct container_restore *restore, struct error *error
     if (r < 0)
         return r;
     r = target_check(restore, error);
+    if (r == 0 && restore->request->check)
+        r = restore->request->check(restore->request->check_context, common->snapshot, error);
     if (r < 0)
         return r;
     r = check_locks(restore, is_on_volume, error);

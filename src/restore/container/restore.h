@@ -15,6 +15,8 @@
 #include "basic/error.h"
 #include "restore/restore.h"
 
+struct snapshot;
+
 struct container_restore_request {
     struct restore_options options;
     pid_t target;                        /* first process of the target */
@@ -33,6 +35,9 @@ struct container_restore_request {
     /* path of a file in the target that says "restored" before any restored process runs; or
      * NULL */
     const char *marker;
+    /* A further check whether the snapshot fits, before anything is changed; or NULL. */
+    int (*check)(void *context, const struct snapshot *snapshot, struct error *error);
+    void *check_context;
     /* An open file that the caller has locked with flock(2); NULL: none. It is not empty from the
      * first change to the target's files until the restore has succeeded or is completely undone.
      * The lock lasts until then, also if this process is killed. */

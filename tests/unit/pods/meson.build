@@ -6,3 +6,5 @@ test('pods manifest', executable('test-pods-manifest', 'test-manifest.c', depend
   suite: 'unit')
 test('pods references',
   executable('test-pods-references', 'test-references.c', dependencies: [pods, cmocka]), suite: 'unit')
+test('pods template', executable('test-pods-template', 'test-template.c', dependencies: [pods, cmocka]),
+  suite: 'unit')
