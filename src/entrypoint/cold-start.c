@@ -9,7 +9,6 @@
 #include "basic/cleanup.h"
 #include "basic/log.h"
 #include "basic/text.h"
-#include "entrypoint/gpu-library.h"
 #include "entrypoint/shell-line.h"
 #include "protocol/vocabulary.h"
 
@@ -37,8 +36,9 @@ void cold_start_clean(const struct settings *settings)
 
 void cold_start_clear_environment(void)
 {
-    static const char *const names[] = {VARIABLE_CONTROL, VARIABLE_CONTROL_OLD, VARIABLE_STANDBY,
-                                        VARIABLE_STANDBY_OLD, VARIABLE_READY_FILE};
+    static const char *const names[] = {VARIABLE_CONTROL,    VARIABLE_CONTROL_OLD,
+                                        VARIABLE_STANDBY,    VARIABLE_STANDBY_OLD,
+                                        VARIABLE_READY_FILE, VARIABLE_WAIT};
 
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         (void)unsetenv(names[i]);
@@ -75,7 +75,9 @@ int cold_start(const struct settings *settings, char **command, const sigset_t *
         log_warning("there is no command to start");
         return STATUS_NOTHING_TO_START;
     }
-    gpu_library_preload(settings);
+    /* Otherwise the command would be handed to this program again. */
+    if (text_equal(getenv(VARIABLE_HOOK), ENTRYPOINT_HOOK))
+        (void)unsetenv(VARIABLE_HOOK);
     /* The command inherits the signal mask. With the one of this process, it would never receive
      * SIGTERM. */
     (void)sigprocmask(SIG_SETMASK, before, NULL);

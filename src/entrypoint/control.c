@@ -1,22 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "entrypoint/control.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/log.h"
 #include "basic/text.h"
 #include "protocol/vocabulary.h"
 
 enum { CONTROL_MAXIMUM = 1 << 16, REASON_MAXIMUM = 2000 };
 
-static char *failure_path(const struct control *control)
+#define SENTINEL_CRASHED ".crashed"
+
+static char *sentinel_path(const struct control *control, const char *name)
 {
-    return text_format("%s/" SENTINEL_FAILED,
-                       control->directory ? control->directory : CONTROL_DIRECTORY);
+    return text_format("%s/%s", control->directory ? control->directory : CONTROL_DIRECTORY, name);
+}
+
+/* Returns whether the file existed. */
+static bool remove_sentinel(const struct control *control, const char *name)
+{
+    CLEANUP(free_ptr) char *path = sentinel_path(control, name);
+
+    return control->directory && unlink(path) == 0;
+}
+
+static void write_sentinel(const struct control *control, const char *name, const char *text)
+{
+    CLEANUP(free_ptr) char *path = sentinel_path(control, name);
+    int r = control->directory ? file_write_atomic(AT_FDCWD, path, text, strlen(text)) : 0;
+
+    if (r < 0)
+        log_warning("can't write %s: %s", path, strerror(-r));
 }
 
 struct control control_open(void)
@@ -30,13 +52,53 @@ struct control control_open(void)
         control.directory = NULL;
     /* Agents report a failure only after this process has shown that it waits. So an existing file
      * is about an earlier container, and counts only if the agent does not try again. */
-    failed = failure_path(&control);
+    failed = sentinel_path(&control, SENTINEL_FAILED);
     control.failed = stale_file_record(failed);
     if (!control.directory)
         return control;
-    complete = text_format("%s/" SENTINEL_RESTORED, control.directory);
+    complete = sentinel_path(&control, SENTINEL_RESTORED);
     control.complete = stale_file_record(complete);
+    (void)remove_sentinel(&control, SENTINEL_PROGRESS);
+    (void)remove_sentinel(&control, SENTINEL_COLD_START);
     return control;
+}
+
+bool control_agent_is_working(const struct control *control)
+{
+    CLEANUP(free_ptr) char *path = sentinel_path(control, SENTINEL_PROGRESS);
+    CLEANUP(close_fd) int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+    /* The kernel releases the agent's lock when its process ends, however it ends. */
+    return fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+}
+
+bool control_has_leftovers(const struct control *control)
+{
+    CLEANUP(free_ptr) char *path = sentinel_path(control, SENTINEL_PROGRESS);
+    struct stat st;
+
+    return lstat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > 0;
+}
+
+void control_record_cold_start(const struct control *control, const char *reason)
+{
+    write_sentinel(control, SENTINEL_COLD_START, reason);
+}
+
+void control_give_up(const struct control *control, const char *reason)
+{
+    CLEANUP(free_ptr) char *text = text_format("%s\n" SENTINEL_FAILED_FINAL, reason);
+
+    write_sentinel(control, SENTINEL_FAILED, text);
+}
+
+bool control_record_crash(const struct control *control, bool crashed)
+{
+    bool before = remove_sentinel(control, SENTINEL_CRASHED);
+
+    if (crashed)
+        write_sentinel(control, SENTINEL_CRASHED, "");
+    return crashed && before;
 }
 
 /* Removes the last line if it says that the failure is final. */
@@ -64,7 +126,7 @@ static void make_single_line(char *text)
 
 char *control_failure(const struct control *control)
 {
-    CLEANUP(free_ptr) char *path = failure_path(control);
+    CLEANUP(free_ptr) char *path = sentinel_path(control, SENTINEL_FAILED);
     CLEANUP(free_ptr) char *text = NULL;
     bool replaced = stale_file_was_replaced(&control->failed, path), final;
     struct stat st;
@@ -104,7 +166,7 @@ pid_t control_restored(const struct control *control)
 
     if (!control->directory)
         return 0;
-    path = text_format("%s/" SENTINEL_RESTORED, control->directory);
+    path = sentinel_path(control, SENTINEL_RESTORED);
     if (!stale_file_was_replaced(&control->complete, path) ||
         file_read_regular(AT_FDCWD, path, CONTROL_MAXIMUM, &text, NULL) < 0)
         return 0;

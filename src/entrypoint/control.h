@@ -15,7 +15,24 @@ struct control {
     struct stale complete, failed;
 };
 
+/* Also removes what an earlier container has left about its progress and its cold start. */
 struct control control_open(void);
+
+/* Whether an agent works for this container now. */
+bool control_agent_is_working(const struct control *control);
+
+/* Whether a restore has changed files of this container, and was neither completed nor undone. */
+bool control_has_leftovers(const struct control *control);
+
+/* Leaves the reason of a cold start for an agent that comes later. */
+void control_record_cold_start(const struct control *control, const char *reason);
+
+/* Lets all later containers of the pod start cold at once. */
+void control_give_up(const struct control *control, const char *reason);
+
+/* Records whether the restored program has crashed soon after its restore. Returns whether it did
+ * so in the previous container, too. */
+bool control_record_crash(const struct control *control, bool crashed);
 
 /* Returns the reason in the file "restore-failed" as one line, or NULL if there is no new one. The
  * default directory is /snapshot-control. The caller frees the text. */

@@ -6,10 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "basic/child.h"
 #include "basic/cleanup.h"
+#include "basic/file.h"
 #include "basic/installation.h"
 #include "basic/log.h"
 #include "basic/text.h"
@@ -18,10 +20,37 @@
 /* The library exists only for x86-64. */
 #define LOADER "/lib64/ld-linux-x86-64.so.2"
 
+enum { LIBRARY_MAXIMUM = 64 << 20 };
+
 static bool is_wanted(const struct settings *settings)
 {
-    return strcasecmp(settings->gpu_memory, "direct") == 0 ||
-           (strcasecmp(settings->gpu_memory, "auto") == 0 && access("/dev/nvidiactl", F_OK) == 0);
+    if (strcasecmp(settings->gpu_memory, "auto") == 0)
+        return settings->source || access("/dev/nvidiactl", F_OK) == 0;
+    return strcasecmp(settings->gpu_memory, "direct") == 0;
+}
+
+/* Returns the path at which the workload is to map the library. One that an init container has
+ * brought is copied to the control directory. Each target has that directory, and a restore creates
+ * a missing file there if it belongs to the user of the workload. */
+static char *provide_library(const struct settings *settings)
+{
+    CLEANUP(free_ptr) char *data = NULL;
+    size_t length;
+    char *path;
+    int r;
+
+    if (!settings->source || !settings->control)
+        return text_format("%s/libexec/" PART_GPU_LIBRARY, settings->bundle);
+    path = text_format("%s/" PART_GPU_LIBRARY, settings->control);
+    r = file_read(AT_FDCWD, ENTRYPOINT_DIRECTORY "/" PART_GPU_LIBRARY, LIBRARY_MAXIMUM, &data,
+                  &length);
+    if (r == 0)
+        r = file_write_atomic(AT_FDCWD, path, data, length);
+    if (r == 0 && chmod(path, 0755) < 0) /* the workload may change its user */
+        r = -errno;
+    if (r < 0)
+        log_warning("can't create %s: %s", path, strerror(-r));
+    return path;
 }
 
 /* Loads the library with the dynamic loader of the image, which then tries to run it as a program.
@@ -41,13 +70,12 @@ static int try_library(void *library)
 
 void gpu_library_preload(const struct settings *settings)
 {
-    CLEANUP(free_ptr)
-    char *library = text_format("%s/libexec/" PART_GPU_LIBRARY, settings->bundle);
     const char *others = getenv("LD_PRELOAD");
-    CLEANUP(free_ptr) char *all = NULL;
+    CLEANUP(free_ptr) char *library = NULL, *all = NULL;
 
     if (!is_wanted(settings) || (others && strstr(others, PART_GPU_LIBRARY)))
         return;
+    library = provide_library(settings);
     if (access(library, R_OK) < 0) {
         log_info("device memory will be saved by the driver: there is no %s", library);
         return;

@@ -5,7 +5,7 @@
 
 #include "entrypoint/settings.h"
 
-/* Adds the library of the bundle to LD_PRELOAD for the command that is executed next, if the
+/* Adds the library to LD_PRELOAD for the command that is executed next, if the
  * settings and the GPUs ask for it and the image can load it. Otherwise the driver saves the GPU
  * memory. */
 void gpu_library_preload(const struct settings *settings);

@@ -7,6 +7,7 @@
 #include "basic/log.h"
 #include "basic/text.h"
 #include "entrypoint/cold-start.h"
+#include "entrypoint/gpu-library.h"
 #include "entrypoint/settings.h"
 
 enum { STATUS_USAGE = 2 };
@@ -46,8 +47,9 @@ int launch_job(char **arguments)
                  "cuda-checkpoint --launch-job [--job-file FILE] COMMAND [ARGUMENT...]");
         return STATUS_USAGE;
     }
-    settings_read(&settings);
+    settings_read(false, &settings);
     /* Blocks nothing. cold_start() sets a signal mask, so it gets the current one. */
     (void)sigprocmask(SIG_BLOCK, NULL, &before);
+    gpu_library_preload(&settings);
     return cold_start(&settings, command, &before);
 }

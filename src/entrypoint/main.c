@@ -29,6 +29,7 @@
 #include "entrypoint/control.h"
 #include "entrypoint/debug.h"
 #include "entrypoint/decision.h"
+#include "entrypoint/gpu-library.h"
 #include "entrypoint/launch-job.h"
 #include "entrypoint/self-restore.h"
 #include "entrypoint/settings.h"
@@ -36,12 +37,14 @@
 #include "protocol/vocabulary.h"
 
 enum {
-    LOOK_MSEC = 100,   /* the kernel does not notify of a new adopted child */
-    STORE_MSEC = 500,  /* nor of a file that another machine creates on NFS */
-    NEAR_SECONDS = 10, /* for a restore in progress when a signal to end arrives */
+    LOOK_MSEC = 100,    /* the kernel does not notify of a new adopted child */
+    STORE_MSEC = 500,   /* nor of a file that another machine creates on NFS */
+    NEAR_SECONDS = 10,  /* for a restore in progress when a signal to end arrives */
+    CRASH_SECONDS = 10, /* a program that fails sooner after its restore may not survive any */
     TRIGGER_MAXIMUM = 1 << 16,
     NAME_MAXIMUM = 64,
     STATUS_WAITING = 1,
+    STATUS_LEFTOVERS = 1,
     STATUS_USAGE = 2,
 };
 
@@ -95,8 +98,10 @@ static int first_process_status(void)
         return STATUS_WAITING;
     name[strcspn(name, "\n")] = 0;
     for (size_t i = 0; i < sizeof waiting / sizeof waiting[0]; i++) {
-        if (text_equal(name, waiting[i]))
+        if (text_equal(name, waiting[i])) {
+            (void)puts("The container waits for a restore"); /* the kubelet makes an event of it */
             return STATUS_WAITING;
+        }
     }
     return 0;
 }
@@ -124,6 +129,18 @@ static int parse_arguments(struct entrypoint *self, char **arguments)
     return -1;
 }
 
+/* A restore was killed together with everything that could undo it. The command must not see its
+ * files, and only a new container is free of them. */
+static int replace_container(const struct entrypoint *self, const char *reason)
+{
+    CLEANUP(free_ptr)
+    char *whole = text_format("A restore has left its files in the previous container. %s", reason);
+
+    log_info("A restore has left its files here. This container ends, and the next starts cold");
+    control_give_up(&self->control, whole);
+    return STATUS_LEFTOVERS;
+}
+
 /* Starts the command after a failed restore. With DEBUG, waits before, so that a person can examine
  * the container in the state of the failure. */
 static int fall_back(const struct entrypoint *self, const char *reason)
@@ -137,12 +154,18 @@ static int fall_back(const struct entrypoint *self, const char *reason)
     }
     if (number)
         return 128 + number;
+    if (control_has_leftovers(&self->control))
+        return replace_container(self, reason);
     log_info("Falling back to cold start: %s", reason);
+    control_record_cold_start(&self->control, reason);
     cold_start_clear_environment();
+    /* Nobody is going to save this container, so it runs as in its own image. */
+    if (strcasecmp(self->settings.gpu_memory, "direct") == 0)
+        gpu_library_preload(&self->settings);
     return cold_start(&self->settings, self->command, &self->before);
 }
 
-enum outcome { RESTORED, TIMED_OUT, FAILED, STOPPED };
+enum outcome { RESTORED, TIMED_OUT, NO_AGENT, FAILED, STOPPED };
 
 struct end {
     pid_t first; /* RESTORED */
@@ -156,6 +179,24 @@ static bool is_out_of_time(const struct entrypoint *self, uint64_t start)
     return self->settings.wait_seconds > 0 &&
            clock_seconds_since(start) >= self->settings.wait_seconds &&
            !adopted_restore_is_running();
+}
+
+/* Whether this container needs an agent, and has had no sign of one since `*seen`. */
+static bool lacks_agent(const struct entrypoint *self, uint64_t *seen)
+{
+    if (!self->obstacle || self->settings.agent_seconds == 0)
+        return false;
+    if (control_agent_is_working(&self->control))
+        *seen = clock_now_usec();
+    return clock_seconds_since(*seen) >= self->settings.agent_seconds &&
+           !adopted_restore_is_running();
+}
+
+/* An agent that is busy with other containers sends this signal, which does no harm to any program
+ * (src/agent/executor/busy.h). The id of a sender outside the container is 0. */
+static bool is_sign_of_agent(int number, const siginfo_t *information)
+{
+    return number == SIGCHLD && information->si_code == SI_USER && information->si_pid == 0;
 }
 
 /* Reads the path of a snapshot from the file RESTORE_TRIGGER, if it was written during the wait. */
@@ -257,9 +298,12 @@ static bool has_failed(const struct entrypoint *self, struct end *end)
 static enum outcome wait_for_outcome(struct entrypoint *self, struct end *end)
 {
     const struct timespec pause = {.tv_nsec = LOOK_MSEC * 1000000L};
-    uint64_t start = clock_now_usec(), requested = 0;
+    uint64_t start = clock_now_usec(), agent_seen = start, requested = 0;
 
     for (unsigned round = 0;; round++) {
+        siginfo_t information;
+        int number;
+
         /* A restored process counts even after a signal or a failure of an earlier attempt, so
          * look for it first. */
         if (is_adopted(self, &end->first))
@@ -277,7 +321,12 @@ static enum outcome wait_for_outcome(struct entrypoint *self, struct end *end)
             return restore_by_itself(self, end);
         if (is_out_of_time(self, start))
             return TIMED_OUT;
-        early_signals_add(&end->signals, sigtimedwait(&self->waited, NULL, &pause));
+        if (lacks_agent(self, &agent_seen))
+            return NO_AGENT;
+        number = sigtimedwait(&self->waited, &information, &pause);
+        if (is_sign_of_agent(number, &information))
+            agent_seen = clock_now_usec();
+        early_signals_add(&end->signals, number);
         if (end->signals.end && requested == 0)
             requested = clock_now_usec();
     }
@@ -290,12 +339,16 @@ static enum outcome wait_for_restore(struct entrypoint *self, struct end *end)
 {
     enum outcome outcome;
 
+    if (has_failed(self, end)) /* for good, in an earlier container */
+        return FAILED;
     (void)prctl(PR_SET_NAME, agent_may_restore(self) ? PROCESS_WAITS : PROCESS_RESTORES);
     outcome = wait_for_outcome(self, end);
     (void)prctl(PR_SET_NAME, PROCESS_ALONE);
     /* An agent stops this process and reads its name before it restores anything. It may have done
      * that since the last look. */
-    return outcome == TIMED_OUT && is_adopted(self, &end->first) ? RESTORED : outcome;
+    if ((outcome == TIMED_OUT || outcome == NO_AGENT) && is_adopted(self, &end->first))
+        return RESTORED;
+    return outcome;
 }
 
 static int exit_status_from_wait(int wait_status)
@@ -323,13 +376,23 @@ static bool reap_all(pid_t first, int *ret_status)
  * kill itself with the same signal. */
 static int serve_restored(const struct entrypoint *self, pid_t first)
 {
+    uint64_t start = clock_now_usec();
+    bool signalled = false, crashed;
     int status = 0;
 
     while (!reap_all(first, &status)) {
         int number = sigwaitinfo(&self->waited, NULL);
 
-        if (number > 0 && number != SIGCHLD)
+        if (number > 0 && number != SIGCHLD) {
+            signalled = true;
             (void)kill(first, number);
+        }
+    }
+    /* Without this, a snapshot whose copies always crash would keep the pod from ever running. */
+    crashed = status != 0 && !signalled && clock_seconds_since(start) < CRASH_SECONDS;
+    if (control_record_crash(&self->control, crashed)) {
+        log_info("the program failed right after two restores; the next container starts cold");
+        control_give_up(&self->control, "The program failed right after two restores");
     }
     return status;
 }
@@ -367,10 +430,22 @@ static int wait_and_serve(struct entrypoint *self)
     case TIMED_OUT:
         end.reason = timeout_reason(self);
         break;
+    case NO_AGENT:
+        end.reason = text_format("No agent has worked for this container for %d seconds "
+                                 "[agent-absent]",
+                                 self->settings.agent_seconds);
+        break;
     }
     status = fall_back(self, end.reason);
     free(end.reason);
     return status;
+}
+
+/* Starts the command so that it can be saved quickly. */
+static int start_for_checkpoint(const struct entrypoint *self)
+{
+    gpu_library_preload(&self->settings);
+    return cold_start(&self->settings, self->command, &self->before);
 }
 
 /* For smart-entrypoint and SKIP_WAIT_FOR_CHECKPOINT: decides immediately. Returns -1 for a restore,
@@ -381,7 +456,7 @@ static int decide_without_wait(const struct entrypoint *self)
     bool wait = decision_make(&self->settings, &reason);
 
     log_info("%s: %s", wait ? "a restore is expected" : "cold start", reason);
-    return wait ? -1 : cold_start(&self->settings, self->command, &self->before);
+    return wait ? -1 : start_for_checkpoint(self);
 }
 
 /* Decides whether this container or an agent restores the snapshot, and logs the reason. */
@@ -412,7 +487,7 @@ int main(int argc, char **argv)
         return launch_job(argv + 1);
     }
     log_configure(LOG_PLAIN, "restore-entrypoint");
-    settings_read(&self.settings);
+    settings_read(argc > 0 && text_equal(argv[0], ENTRYPOINT_INJECTED), &self.settings);
     status = parse_arguments(&self, argv + (argc > 0));
     if (status >= 0)
         return status;
@@ -420,6 +495,8 @@ int main(int argc, char **argv)
     /* The kernel discards signals for the first process of a pid namespace if it has no handler for
      * them. Blocked signals are kept instead, and sigtimedwait(2) receives them. */
     (void)sigprocmask(SIG_BLOCK, &self.waited, &self.before);
+    if (self.settings.source)
+        return start_for_checkpoint(&self);
     if (self.smart || self.settings.skip_wait) {
         status = decide_without_wait(&self);
         if (status >= 0)

@@ -103,14 +103,16 @@ static const char *choice_variable(const char *name, const char *second, const c
     return value ? value : "auto";
 }
 
-void settings_read(struct settings *ret_settings)
+void settings_read(bool injected, struct settings *ret_settings)
 {
     *ret_settings = (struct settings){
         .wait_seconds =
             number_variable("RESTORE_WAIT_TIMEOUT", "a number of seconds", WAIT_DEFAULT_SECONDS, 0),
+        .agent_seconds = number_variable(VARIABLE_AGENT_TIMEOUT, "a number of seconds", 0, 0),
+        .source = flag_variable(VARIABLE_SOURCE),
         .wait_for_checkpoint = flag_variable(VARIABLE_WAIT),
         .skip_wait = flag_variable("SKIP_WAIT_FOR_CHECKPOINT"),
-        .debug = flag_variable("DEBUG"),
+        .debug = !injected && flag_variable("DEBUG"),
         .hash = newer_or_older_variable(VARIABLE_HASH, VARIABLE_HASH_OLD),
         .base = newer_or_older_variable(VARIABLE_PATH, VARIABLE_PATH_OLD),
         .location = text_variable(VARIABLE_LOCATION),

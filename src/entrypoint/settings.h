@@ -9,6 +9,8 @@
 
 struct settings {
     int wait_seconds;         /* RESTORE_WAIT_TIMEOUT; 0: no limit */
+    int agent_seconds;        /* RESTORE_AGENT_TIMEOUT; 0: no limit */
+    bool source;              /* RESTORE_SOURCE: the container is to be saved */
     bool wait_for_checkpoint; /* wait even if there is no snapshot yet */
     bool skip_wait;           /* decide immediately */
     bool debug;
@@ -29,8 +31,9 @@ struct settings {
     bool skip_in_flight, auto_dedup, lazy_pages;
 };
 
-/* Logs invalid values and uses the defaults instead. */
-void settings_read(struct settings *ret_settings);
+/* Logs invalid values and uses the defaults instead. `injected`: the image knows nothing of this
+ * program, so variables with common names, such as DEBUG, are not meant for it. */
+void settings_read(bool injected, struct settings *ret_settings);
 
 /* Logs for each variable that is set but has no effect what happens instead. */
 void settings_log_ineffective(const struct settings *settings);

@@ -46,6 +46,9 @@
 /* A label of the pods of a DynamoGraphDeployment: its name. */
 #define LABEL_GRAPH "nvidia.com/dynamo-graph-deployment-name"
 
+/* An annotation of the agent's pods: the image from which pods get restore-entrypoint. */
+#define ANNOTATION_ENTRYPOINT_IMAGE "nvidia.com/snapshot-entrypoint-image"
+
 #define ANNOTATION_VERSION "nvidia.com/snapshot-artifact-version"
 #define ANNOTATION_TARGETS "nvidia.com/snapshot-target-containers"
 /* "true" or "false": whether the restore is rehearsed before the pod learns that it was saved. */
@@ -90,6 +93,13 @@
 /* Makes smart-entrypoint wait for a restore, regardless of the snapshots in its store. */
 #define VARIABLE_WAIT "WAIT_FOR_CHECKPOINT"
 
+/* Seconds after which restore-entrypoint starts its command if no agent works for it. */
+#define VARIABLE_AGENT_TIMEOUT "RESTORE_AGENT_TIMEOUT"
+/* "true" in a pod to be saved: restore-entrypoint only adds the library for GPU memory. */
+#define VARIABLE_SOURCE "RESTORE_SOURCE"
+/* The variable by which the dynamic loader of glibc finds ENTRYPOINT_HOOK. */
+#define VARIABLE_HOOK "LD_AUDIT"
+
 /* How the device memory of the command is saved: "auto", "direct" (by a library that our entrypoint
  * preloads) or "driver". */
 #define VARIABLE_GPU_MEMORY "STASIS_GPU_MEMORY"
@@ -100,11 +110,23 @@
 #define MARKER_FILE "/tmp/dynamo-restored"
 #define TRIGGER_FILE "/tmp/restore-trigger"
 
+/* What an init container brings into a pod whose image has nothing of Stasis. */
+#define ENTRYPOINT_DIRECTORY "/snapshot-entrypoint"
+#define ENTRYPOINT_INJECTED ENTRYPOINT_DIRECTORY "/restore-entrypoint"
+#define ENTRYPOINT_HOOK ENTRYPOINT_DIRECTORY "/restore-hook.so"
+
 /* Files in the control directory. */
 #define SENTINEL_READY "ready-for-snapshot"
 #define SENTINEL_READY_OLD "ready-for-checkpoint" /* of Dynamo 1.1 and 1.2 */
 #define SENTINEL_CAPTURED "snapshot-complete"
 #define SENTINEL_RESTORED "restore-complete"
+/* A copy of it that stays: workers of Dynamo 1.1 to 1.4 delete the original. */
+#define SENTINEL_RESTORED_COPY ".restored"
+/* Locked (flock(2)) while an agent works for the container. It is not empty while the container has
+ * files of a restore that is neither complete nor undone. */
+#define SENTINEL_PROGRESS ".restore-progress"
+/* Why restore-entrypoint has started its command, for an agent that comes later. */
+#define SENTINEL_COLD_START ".cold-start"
 #define SENTINEL_FAILED "restore-failed"
 /* Its last line if no later container of the pod is restored either. */
 #define SENTINEL_FAILED_FINAL "final\n"

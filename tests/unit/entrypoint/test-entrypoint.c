@@ -70,7 +70,7 @@ static bool decide(const char *wait, const char *hash, const char *part)
     set("WAIT_FOR_CHECKPOINT", wait);
     set("DYN_CHECKPOINT_HASH", hash);
     set("DYN_CHECKPOINT_PATH", base);
-    settings_read(&settings);
+    settings_read(false, &settings);
     result = decision_make(&settings, &reason);
 
     assert_non_null(reason);
@@ -167,7 +167,7 @@ static void locations(void **state)
     (void)state;
     set("DYN_CHECKPOINT_LOCATION", path);
     set("DYN_CHECKPOINT_PATH", NULL);
-    settings_read(&settings);
+    settings_read(false, &settings);
     assert_int_equal(snapshot_location_named(&settings, &location, &reason), 0);
     assert_string_equal(location.root, base);
     assert_string_equal(location.id, "l");
@@ -191,7 +191,7 @@ static void variables(void **state)
     set("CRIU_TIMEOUT", "12");
     set("DEBUG", "TRUE");
     set("DYN_RESTORE_MARKER_FILE", "relative");
-    settings_read(&settings);
+    settings_read(false, &settings);
     assert_int_equal(settings.criu_log_level, 4);
     assert_int_equal(settings.criu_timeout, 12);
     assert_true(settings.debug);
@@ -199,7 +199,7 @@ static void variables(void **state)
     set("CRIU_LOG_LEVEL", "0");
     set("DEBUG", "maybe");
     set("RESTORE_WAIT_TIMEOUT", "-3");
-    settings_read(&settings);
+    settings_read(false, &settings);
     assert_int_equal(settings.criu_log_level, 0);
     assert_false(settings.debug);
     assert_int_equal(settings.wait_seconds, 300);

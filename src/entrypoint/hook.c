@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Hands the command of a container's image to restore-entrypoint.
+ *
+ * A pod can put a program before its own `command`, but not before that of its image: it can only
+ * replace that, and then nothing in the container knows what it was. So the runtime starts the
+ * image's command as always, with this library in LD_AUDIT (rtld-audit(7)). The dynamic loader of
+ * glibc calls it before it loads anything else, and the process becomes restore-entrypoint with the
+ * same arguments. No instruction of the program has run. Unlike LD_PRELOAD, images hardly ever set
+ * that variable themselves.
+ *
+ * If any of this fails, or the program has no such loader, the command simply starts.
+ */
+#include <link.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "protocol/vocabulary.h"
+
+/* glibc passes the arguments of main() to constructors. For a script, they begin with its
+ * interpreter, which is as good a command. */
+__attribute__((constructor)) static void become_entrypoint(int count, char **arguments,
+                                                           char **environment)
+{
+    char **all;
+
+    /* Probes and `kubectl exec` have the variable, too. */
+    if (getpid() != 1)
+        return;
+    all = calloc((size_t)count + 3, sizeof *all);
+    if (!all)
+        return;
+    all[0] = (char *)ENTRYPOINT_INJECTED;
+    all[1] = (char *)"--";
+    for (int i = 0; i < count; i++)
+        all[i + 2] = arguments[i];
+    (void)execve(all[0], all, environment);
+    free(all);
+}
+
+/* With 0, the loader silently unloads this library. */
+unsigned la_version(unsigned version)
+{
+    (void)version;
+    return 0;
+}
