@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "agent/channel.h"
+#include "agent/executor/busy.h"
 #include "agent/journal/outcome.h"
 #include "agent/operations/operation.h"
 #include "agent/process/cgroups.h"
@@ -31,6 +32,7 @@
 enum {
     POLL_USEC = 200000,
     DRIVER_USEC = 5000000,
+    BUSY_USEC = 2000000,
     LOG_SHOWN = 1000,
     STATUS_STOPPED = 0,
     STATUS_BROKEN = 1
@@ -487,6 +489,19 @@ static void check_driver(struct loop_source *source, uint64_t now_usec, void *co
     loop_stop(executor->loop, STATUS_BROKEN); /* systemd restarts the agent only after failures */
 }
 
+/* Restores are queued only while as many run as the settings allow. */
+static void check_busy(struct loop_source *source, uint64_t now_usec, void *context)
+{
+    const struct executor *executor = context;
+    unsigned restores = 0;
+
+    loop_timer_set(source, now_usec + BUSY_USEC);
+    for (const struct running *one = executor->running; one; one = one->next)
+        restores += one->order.kind == ORDER_RESTORE;
+    if (restores >= executor->settings->restores_at_once)
+        busy_notify_entrypoints();
+}
+
 static int set_up_executor(struct executor *executor, int fd, struct error *error)
 {
     int r = loop_new(NULL, &executor->loop, error);
@@ -505,6 +520,7 @@ static int set_up_executor(struct executor *executor, int fd, struct error *erro
         return r;
     loop_add_timer(executor->loop, 0, poll_foreign_operations, executor, &executor->poll);
     loop_add_timer(executor->loop, 0, check_driver, executor, NULL);
+    loop_add_timer(executor->loop, 0, check_busy, executor, NULL);
     r = journal_each(executor->journal, recover_operation, executor, error);
     channel_send(executor->channel, json_build("{ss}", "state", "ready"));
     find_criu_early(executor);

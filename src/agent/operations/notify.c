@@ -141,6 +141,32 @@ int notify_sentinel(const struct container *container, const char *directory, co
     return notify_file(container, path, text, error);
 }
 
+int notify_open_sentinel(const struct container *container, const char *directory, const char *name,
+                         bool create, struct error *error)
+{
+    CLEANUP(free_ptr) char *path = text_format("%s/%s", directory, name), *link = NULL;
+    CLEANUP(close_fd) int root = -1, parent = -1, file = -1;
+    struct stat st;
+    int r = 0;
+
+    if (create && !notify_file_exists(container, path))
+        r = notify_file(container, path, "", error);
+    if (r == 0)
+        r = open_container_root(container, &root, NULL, error);
+    if (r < 0)
+        return r;
+    parent = file_open_in_root(root, directory, O_PATH | O_DIRECTORY, 0);
+    /* The workload may have put a device or a FIFO there. O_PATH does not open it. */
+    file = parent < 0 ? parent : file_open_beneath(parent, name, O_PATH, 0);
+    if (file < 0)
+        return notify_error(error, container, file, path);
+    if (fstat(file, &st) < 0 || !S_ISREG(st.st_mode))
+        return notify_error(error, container, EINVAL, path);
+    link = text_format("/proc/self/fd/%d", file);
+    r = open(link, O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    return r < 0 ? notify_error(error, container, errno, path) : r;
+}
+
 bool notify_file_exists(const struct container *container, const char *path)
 {
     CLEANUP(close_fd) int root = -1;

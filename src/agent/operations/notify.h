@@ -21,6 +21,11 @@ int notify_file(const struct container *container, const char *path, const char 
 int notify_sentinel(const struct container *container, const char *directory, const char *name,
                     const char *text, struct error *error);
 
+/* Opens a regular file of a control directory for reading and writing, and returns its descriptor.
+ * `create`: a missing one is created, with mode 0644. */
+int notify_open_sentinel(const struct container *container, const char *directory, const char *name,
+                         bool create, struct error *error);
+
 /* Whether there is a file, or anything else, at this path. */
 bool notify_file_exists(const struct container *container, const char *path);
 

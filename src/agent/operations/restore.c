@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "agent/operations/notify.h"
 #include "agent/operations/operation.h"
@@ -13,8 +15,11 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/interrupt.h"
+#include "basic/lock.h"
 #include "basic/text.h"
 #include "container/view.h"
+#include "http/printable.h"
+#include "kube/object.h"
 #include "proc/ending.h"
 #include "proc/namespaces.h"
 #include "proc/process.h"
@@ -22,6 +27,7 @@
 #include "restore/container/restore.h"
 
 enum { POLL_LEAST_MSEC = 20, POLL_MOST_MSEC = 500, LIVES_MSEC = 1000, REAP_MSEC = 300 };
+enum { REASON_MAXIMUM = 1000 };
 
 /* This polls, because containerd 1.7 delivers each event of a container to one client only, and
  * that must be the kubelet. A container that needs an image comes minutes later, so the pause grows
@@ -62,7 +68,7 @@ static int wait_for_container(struct operation *operation, struct error *error)
 /* The workload must not see the result of an earlier restore. */
 static int remove_old_sentinels(const struct operation *operation, struct error *error)
 {
-    static const char *const names[] = {SENTINEL_RESTORED, SENTINEL_FAILED};
+    static const char *const names[] = {SENTINEL_RESTORED, SENTINEL_RESTORED_COPY, SENTINEL_FAILED};
     const struct order *order = operation->order;
     int r = 0;
 
@@ -104,15 +110,41 @@ struct container_restore_request operation_restore_request(struct operation *ope
     };
 }
 
-static int restore_snapshot(struct operation *operation, struct error *error)
+/* Shows the entry point that an agent works for it, for as long as this process or the guard of its
+ * restore lives. Returns the descriptor of the locked file. */
+static int lock_progress_file(const struct operation *operation, struct error *error)
+{
+    CLEANUP(close_fd)
+    int fd = notify_open_sentinel(&operation->container, operation->order->control,
+                                  SENTINEL_PROGRESS, true, error);
+    int r = fd < 0 ? fd : lock_wait(fd, error);
+
+    return r < 0 ? r : steal_fd(&fd);
+}
+
+/* Files that an earlier attempt has left would stay after a failure of this one, and be mixed with
+ * the snapshot's after a success. The entry point replaces such a container. */
+static int check_no_leftovers(int progress_file, struct error *error)
+{
+    struct stat st;
+
+    if (fstat(progress_file, &st) == 0 && st.st_size == 0)
+        return 0;
+    return error_set(error, "target-leftovers", 0,
+                     "An earlier restore was killed, and has left its files in the container");
+}
+
+static int restore_snapshot(struct operation *operation, const int *progress_file,
+                            struct error *error)
 {
     const struct order *order = operation->order;
     CLEANUP(free_ptr) char *reference = order_reference(order->id, order->version);
-    const struct container_restore_request request =
-        operation_restore_request(operation, reference);
+    struct container_restore_request request = operation_restore_request(operation, reference);
     struct container_restore_result result = {0};
-    int r = container_restore_run(&request, &result, error);
+    int r;
 
+    request.progress_file = progress_file;
+    r = container_restore_run(&request, &result, error);
     if (r < 0)
         return r;
     (void)json_object_set_new(operation->result, "snapshot", json_string(result.reference));
@@ -126,11 +158,20 @@ static int restore_snapshot(struct operation *operation, struct error *error)
 
 static int prepare_and_restore(struct operation *operation, struct error *error)
 {
-    int r = remove_old_sentinels(operation, error);
+    CLEANUP(close_fd) int progress_file = -1;
+    int r = 0;
 
+    if (operation->order->control && operation->target_waits) {
+        r = progress_file = lock_progress_file(operation, error);
+        if (r >= 0)
+            r = check_no_leftovers(progress_file, error);
+    }
+    if (r == 0)
+        r = remove_old_sentinels(operation, error);
     if (r == 0)
         r = operation_open_store(operation, error);
-    return r < 0 ? r : restore_snapshot(operation, error);
+    return r < 0 ? r
+                 : restore_snapshot(operation, progress_file < 0 ? NULL : &progress_file, error);
 }
 
 /* Must precede the sentinel: the workload reads its new environment as soon as it finds that. */
@@ -155,6 +196,9 @@ static void notify_success(struct operation *operation)
     if (order->control) {
         write_context(operation);
         r = notify_sentinel(&operation->container, order->control, SENTINEL_RESTORED, text, &error);
+        if (r == 0)
+            r = notify_sentinel(&operation->container, order->control, SENTINEL_RESTORED_COPY, text,
+                                &error);
     }
     if (r == 0 && order->signals) {
         struct container restored = {
@@ -284,14 +328,43 @@ static int nothing_to_do(struct operation *operation, pid_t restored)
     return 0;
 }
 
+/* The entry point has left its reason in the control directory. */
+static int report_cold_start(const struct operation *operation, struct error *error)
+{
+    const struct order *order = operation->order;
+    CLEANUP(close_fd)
+    int fd = order->control ? notify_open_sentinel(&operation->container, order->control,
+                                                   SENTINEL_COLD_START, false, NULL)
+                            : -1;
+    char text[REASON_MAXIMUM];
+    ssize_t length = fd < 0 ? 0 : read(fd, text, sizeof text);
+    CLEANUP(free_ptr)
+    char *reason = printable_copy(text, length > 0 ? (size_t)length : 0, sizeof text);
+
+    return error_set(error, "target-started", 0,
+                     "Container '%s' has started its program without a restore%s%s",
+                     order->container, *reason ? ": " : "", reason);
+}
+
+static int report_unhooked(const struct operation *operation, struct error *error)
+{
+    const char *program = json_string_value(
+        json_array_get(kube_get(operation->container.spec, "process", "args"), 0));
+
+    return error_set(error, "target-command", 0,
+                     "Container '%s' has started '%.200s', the command of its image, without "
+                     "waiting for a restore",
+                     operation->order->container, program ? program : "");
+}
+
 static int check_and_restore(struct operation *operation, enum target_use use, struct error *error)
 {
     int r = operation_check_request(operation, error);
 
     if (r == 0 && use == TARGET_SERVES)
-        r = error_set(error, "target-started", EBUSY,
-                      "Container '%s' has started its program without a restore",
-                      operation->order->container);
+        r = report_cold_start(operation, error);
+    if (r == 0 && use == TARGET_UNHOOKED)
+        r = report_unhooked(operation, error);
     operation->target_waits = use == TARGET_WAITS;
     return r < 0 ? r : prepare_and_restore(operation, error);
 }

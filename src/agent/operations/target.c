@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "agent/operations/target.h"
 
+#include <fcntl.h>
 #include <string.h>
 
+#include "basic/cleanup.h"
 #include "basic/clock.h"
+#include "basic/file.h"
 #include "basic/text.h"
 #include "container/restored.h"
 #include "kube/object.h"
 #include "proc/process.h"
 #include "protocol/vocabulary.h"
 
-enum { POLL_MSEC = 20, DECISION_SECONDS = 30 };
+enum { POLL_MSEC = 20, DECISION_SECONDS = 30, HOOK_SECONDS = 5 };
 
 /* Whether the process is an entry point that has just started, or a runtime that has not executed
  * it yet. The kernel truncates names to 15 bytes. */
@@ -38,6 +41,40 @@ static bool has_entrypoint(const struct container *container)
             return true;
     }
     return false;
+}
+
+/* Whether the container was started with the hook of the entry point (src/entrypoint/hook.c). */
+static bool has_hook(const struct container *container)
+{
+    const json_t *variables = kube_get(container->spec, "process", "env"), *variable;
+    size_t i;
+
+    json_array_foreach(variables, i, variable)
+    {
+        if (text_equal(json_string_value(variable), VARIABLE_HOOK "=" ENTRYPOINT_HOOK))
+            return true;
+    }
+    return false;
+}
+
+/* The entry point removes the hook before it starts the command. In the middle of an execve(2), a
+ * process has no environment. */
+static bool has_passed_hook(pid_t first)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/environ", (int)first), *environment = NULL;
+    size_t length = 0;
+
+    return file_read(AT_FDCWD, path, ENVIRONMENT_MAXIMUM, &environment, &length) == 0 &&
+           length > 0 &&
+           !text_equal(process_find_variable(environment, length, VARIABLE_HOOK), ENTRYPOINT_HOOK);
+}
+
+/* For a first process that is not our entry point now. */
+static enum target_use use_of_program(const struct container *container)
+{
+    if (has_hook(container))
+        return has_passed_hook(container->pid) ? TARGET_SERVES : TARGET_UNHOOKED;
+    return has_entrypoint(container) ? TARGET_SERVES : TARGET_SLEEPS;
 }
 
 /* Looks for restored processes. `otherwise`: the result if it finds nothing. */
@@ -78,9 +115,7 @@ enum target_use target_read_use(const struct container *container, pid_t *ret_re
     else if (text_equal(process.comm, PROCESS_ALONE) || text_equal(process.comm, PROCESS_RESTORES))
         use = find_restored(container->pid, TARGET_ALONE, ret_restored);
     else
-        use =
-            find_restored(container->pid, has_entrypoint(container) ? TARGET_SERVES : TARGET_SLEEPS,
-                          ret_restored);
+        use = find_restored(container->pid, use_of_program(container), ret_restored);
     process_done(&process);
     return use;
 }
@@ -88,12 +123,16 @@ enum target_use target_read_use(const struct container *container, pid_t *ret_re
 enum target_use target_await_use(const struct container *container, pid_t *ret_restored)
 {
     uint64_t start = clock_now_usec();
-    enum target_use use;
 
-    /* On a busy machine, an entry point takes seconds to decide. The kernel does not announce a new
-     * process name, so this polls. */
-    while ((use = target_read_use(container, ret_restored)) == TARGET_UNDECIDED &&
-           clock_seconds_since(start) < DECISION_SECONDS)
+    /* On a busy machine, an entry point takes seconds to decide, and a loader to call the hook. The
+     * kernel does not announce a new process name, so this polls. */
+    for (;;) {
+        enum target_use use = target_read_use(container, ret_restored);
+
+        if ((use != TARGET_UNDECIDED && use != TARGET_UNHOOKED) ||
+            clock_seconds_since(start) >=
+                (use == TARGET_UNHOOKED ? HOOK_SECONDS : DECISION_SECONDS))
+            return use;
         clock_sleep_msec(POLL_MSEC);
-    return use;
+    }
 }
