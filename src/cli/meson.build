@@ -16,7 +16,7 @@ cli_lib = static_library('cli',
   'commands/suspend.c',
   'commands/prefetch.c', 'commands/verify.c',
   'cluster/agents.c', 'cluster/checkpoint.c', 'cluster/cluster.c', 'cluster/restore.c',
-  'cluster/shape.c', 'cluster/stored.c',
+  'cluster/shape.c', 'cluster/start.c', 'cluster/stored.c',
   c_args: ['-DSTASIS_CRIU_PREFIX="' + get_option('criu_prefix') + '"',
            '-DSTASIS_DOCDIR="' + docdir + '"'],
   include_directories: source_dir, dependencies: cli_dependencies)

@@ -5,11 +5,12 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
-#include "basic/installation.h"
 #include "basic/json-build.h"
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "kube/object.h"
+#include "pods/edit.h"
+#include "pods/start.h"
 #include "pods/waiting.h"
 #include "protocol/vocabulary.h"
 
@@ -17,7 +18,6 @@
 #define CLAIM_VOLUME "checkpoint-storage"
 #define MEMORY_VOLUME "shared-memory"
 #define MEMORY_DIRECTORY "/dev/shm"
-#define GPU_LIBRARY CONTROL_DIRECTORY "/" PART_GPU_LIBRARY
 
 /* A readiness gate that nobody fulfils, so that a pod to be saved never becomes ready. Otherwise,
  * Services would send requests to it just before it is frozen. Agents check the container
@@ -29,51 +29,11 @@
     "test -e " CONTROL_DIRECTORY "/" SENTINEL_READY " || test -e " CONTROL_DIRECTORY \
     "/" SENTINEL_READY_OLD
 
-enum { JOB_DEADLINE_SEC = 3600, JOB_KEEP_SEC = 300, RESTORE_TRIES = 1800, NOBODY = 65534 };
+enum { JOB_DEADLINE_SEC = 3600, JOB_KEEP_SEC = 300 };
 
 static void set_string_member(json_t *object, const char *key, const char *value)
 {
     (void)json_object_set_new(object, key, json_string(value));
-}
-
-/* Adds an entry to a list of objects. An existing entry with the same `key` must be identical. */
-static int add_list_entry(json_t *list, const char *key, json_t *entry, const char *what,
-                          struct error *error)
-{
-    json_auto_t *owned = entry;
-    const json_t *there = kube_find(list, key, json_member_text(entry, key));
-
-    if (!there)
-        return json_array_append(list, owned) < 0
-                   ? error_set(error, "pod-shape", ENOMEM, "%s", what)
-                   : 0;
-    if (json_equal(there, owned))
-        return 0;
-    (void)error_set(error, "pod-shape", 0, "%s '%s' exists already with other settings", what,
-                    json_member_text(owned, key));
-    return -EEXIST;
-}
-
-static int set_variable(json_t *container, const char *name, const char *value, struct error *error)
-{
-    return add_list_entry(kube_member(container, "env", json_array), "name",
-                          json_build("{ss ss}", "name", name, "value", value), "The variable",
-                          error);
-}
-
-/* Adds a volume and mounts it in one container. Takes ownership of both trees. */
-static int mount_volume(json_t *spec, json_t *container, json_t *volume, json_t *mount,
-                        struct error *error)
-{
-    int r = add_list_entry(kube_member(spec, "volumes", json_array), "name", volume, "The volume",
-                           error);
-
-    if (r < 0) {
-        json_decref(mount);
-        return r;
-    }
-    return add_list_entry(kube_member(container, "volumeMounts", json_array), "mountPath", mount,
-                          "The directory", error);
 }
 
 static json_t *control_mount(const json_t *container)
@@ -84,13 +44,15 @@ static json_t *control_mount(const json_t *container)
 
 static int add_control(json_t *spec, json_t *container, struct error *error)
 {
-    int r =
-        mount_volume(spec, container, json_build("{ss s{}}", "name", CONTROL_VOLUME, "emptyDir"),
-                     control_mount(container), error);
+    int r = container_mount_volume(spec, container,
+                                   json_build("{ss s{}}", "name", CONTROL_VOLUME, "emptyDir"),
+                                   control_mount(container), error);
 
     if (r == 0)
-        r = set_variable(container, VARIABLE_CONTROL, CONTROL_DIRECTORY, error);
-    return r < 0 ? r : set_variable(container, VARIABLE_CONTROL_OLD, CONTROL_DIRECTORY, error);
+        r = container_set_variable(container, VARIABLE_CONTROL, CONTROL_DIRECTORY, error);
+    return r < 0
+               ? r
+               : container_set_variable(container, VARIABLE_CONTROL_OLD, CONTROL_DIRECTORY, error);
 }
 
 static int add_claim(json_t *spec, json_t *container, const struct pod_shape *shape,
@@ -100,10 +62,11 @@ static int add_claim(json_t *spec, json_t *container, const struct pod_shape *sh
 
     if (!shape->claim)
         return 0;
-    return mount_volume(spec, container,
-                        json_build("{ss s{ss}}", "name", CLAIM_VOLUME, "persistentVolumeClaim",
-                                   "claimName", shape->claim),
-                        json_build("{ss ss}", "name", CLAIM_VOLUME, "mountPath", path), error);
+    return container_mount_volume(spec, container,
+                                  json_build("{ss s{ss}}", "name", CLAIM_VOLUME,
+                                             "persistentVolumeClaim", "claimName", shape->claim),
+                                  json_build("{ss ss}", "name", CLAIM_VOLUME, "mountPath", path),
+                                  error);
 }
 
 /* Keeps the pod's own profile, which may allow less. */
@@ -265,64 +228,12 @@ static bool may_use_gpus(const json_t *container)
     return json_array_size(json_object_get(resources, "claims")) > 0;
 }
 
-/* An init container that mounts the control directory of another container. */
-static json_t *init_container(const char *name, const json_t *container, const char *image,
-                              json_t *command, json_t *security)
+static bool needs_gpu_library(const json_t *container)
 {
-    return json_build("{ss ss ss so so* s{s{ss ss} s{ss ss}} s[o]}", "name", name, "image", image,
-                      "imagePullPolicy", "IfNotPresent", "command", command, "securityContext",
-                      security, "resources", "limits", "cpu", "100m", "memory", "64Mi", "requests",
-                      "cpu", "10m", "memory", "16Mi", "volumeMounts", control_mount(container));
-}
+    const json_t *choice =
+        kube_find(json_object_get(container, "env"), "name", VARIABLE_GPU_MEMORY);
 
-/*
- * Adds the library for GPU memory (docs/containers.md). A first init container copies it from the
- * image of the agent to the control directory. That directory also exists in pods for a restore,
- * which needs the same file at the same path.
- *
- * A restore can create the file only if it belongs to the user of the workload. So a second init
- * container, with the image and user of the workload, makes a copy. It first checks that the C
- * library of the image can load the library: with an incompatible one in LD_PRELOAD, the workload
- * would not start.
- */
-static int add_gpu_library(json_t *spec, json_t *container, const struct pod_shape *shape,
-                           struct error *error)
-{
-    static const char bring[] =
-        "cp /usr/local/libexec/stasis/" PART_GPU_LIBRARY " " CONTROL_DIRECTORY "/gpu-library && "
-        "cp /usr/bin/busybox " CONTROL_DIRECTORY "/busybox";
-    static const char copy_command[] = "cd " CONTROL_DIRECTORY " && "
-                                       "if /lib64/ld-linux-x86-64.so.2 ./gpu-library; "
-                                       "then ./busybox cp gpu-library " PART_GPU_LIBRARY "; fi; "
-                                       "./busybox rm -f gpu-library busybox";
-    const json_t *variables = json_object_get(container, "env");
-    const char *image = json_member_text(container, "image");
-    json_t *before;
-    int r;
-
-    if (!shape->gpu_library_image || !image || !may_use_gpus(container) ||
-        kube_find(variables, "name", "LD_PRELOAD") ||
-        text_equal(json_member_text(kube_find(variables, "name", VARIABLE_GPU_MEMORY), "value"),
-                   "driver"))
-        return 0;
-    before = kube_member(spec, "initContainers", json_array);
-    r = add_list_entry(
-        before, "name",
-        init_container("gpu-library", container, shape->gpu_library_image,
-                       json_build("[sss]", "/bin/sh", "-c", bring),
-                       json_build("{si si sb sb s{s[s]}}", "runAsUser", NOBODY, "runAsGroup",
-                                  NOBODY, "runAsNonRoot", 1, "allowPrivilegeEscalation", 0,
-                                  "capabilities", "drop", "ALL")),
-        "The container", error);
-    if (r == 0)
-        r = add_list_entry(
-            before, "name",
-            init_container(
-                "gpu-library-check", container, image,
-                json_build("[ssss]", CONTROL_DIRECTORY "/busybox", "sh", "-c", copy_command),
-                json_deep_copy(json_object_get(container, "securityContext"))),
-            "The container", error);
-    return r < 0 ? r : set_variable(container, "LD_PRELOAD", GPU_LIBRARY, error);
+    return may_use_gpus(container) && !text_equal(kube_text(choice, "value"), "driver");
 }
 
 static int shape_source_container(json_t *spec, json_t *container, const struct pod_shape *shape,
@@ -336,18 +247,20 @@ static int shape_source_container(json_t *spec, json_t *container, const struct 
         (void)json_object_set_new(container, "readinessProbe",
                                   json_build("{s{s[sss]} si}", "exec", "command", "sh", "-c",
                                              WORTH_SAVING, "periodSeconds", 1));
-    return add_gpu_library(spec, container, shape, error);
+    if (!shape->gpu_library_image || !needs_gpu_library(container))
+        return 0;
+    return start_with_gpu_library(spec, container, shape, error);
 }
 
 void pod_add_shared_memory(json_t *spec, json_t *container, const char *size)
 {
     if (kube_find(json_object_get(container, "volumeMounts"), "mountPath", MEMORY_DIRECTORY))
         return;
-    (void)mount_volume(spec, container,
-                       json_build("{ss s{ss ss}}", "name", MEMORY_VOLUME, "emptyDir", "medium",
-                                  "Memory", "sizeLimit", size),
-                       json_build("{ss ss}", "name", MEMORY_VOLUME, "mountPath", MEMORY_DIRECTORY),
-                       NULL);
+    (void)container_mount_volume(
+        spec, container,
+        json_build("{ss s{ss ss}}", "name", MEMORY_VOLUME, "emptyDir", "medium", "Memory",
+                   "sizeLimit", size),
+        json_build("{ss ss}", "name", MEMORY_VOLUME, "mountPath", MEMORY_DIRECTORY), NULL);
 }
 
 /* If the manifest was copied from a running pod, it contains results of the agent for that pod. */
@@ -394,6 +307,7 @@ int pod_shape_source(json_t *pod, const struct pod_shape *shape, enum pod_readin
     }
     if (r == 0)
         r = name_snapshot(metadata, LABEL_SOURCE_SNAPSHOT, shape, names, error);
+    start_undo(spec);
     if (r == 0)
         r = shape_containers(spec, names, shape, shape_source_container, (int)readiness, error);
     if (r < 0)
@@ -402,8 +316,8 @@ int pod_shape_source(json_t *pod, const struct pod_shape *shape, enum pod_readin
     remove_agent_annotations(metadata);
     refuse_side_cars(metadata);
     set_seccomp(spec, shape->seccomp_profile);
-    (void)add_list_entry(kube_member(spec, "readinessGates", json_array), "conditionType",
-                         json_build("{ss}", "conditionType", GATE_NEVER_READY), "The gate", NULL);
+    (void)pod_add_entry(kube_member(spec, "readinessGates", json_array), "conditionType",
+                        json_build("{ss}", "conditionType", GATE_NEVER_READY), "The gate", NULL);
     /* The workload ends after its checkpoint, and must not start again. */
     set_string_member(spec, "restartPolicy", "Never");
     if (shared_memory)
@@ -435,100 +349,10 @@ static void remove_source_readiness(json_t *spec)
     }
 }
 
-/* `restore-entrypoint --has-started` succeeds when a cold start begins, and not when it is over. */
-static bool asks_entrypoint(const json_t *probe)
-{
-    const json_t *command = kube_get(probe, "exec", "command");
-
-    return text_equal(json_string_value(json_array_get(command, 0)), ENTRYPOINT);
-}
-
-/* Returns a copy of the probe that shows when the workload has started. */
-static json_t *find_startup_probe(const json_t *container, enum pod_start start)
-{
-    static const char *const kinds[] = {"startupProbe", "livenessProbe", "readinessProbe"};
-
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        const json_t *probe = json_object_get(container, kinds[i]);
-
-        if (probe && !asks_entrypoint(probe))
-            return json_deep_copy(probe);
-    }
-    if (start == POD_START_ENTRYPOINT)
-        return json_build("{s{s[ss]}}", "exec", "command", ENTRYPOINT, "--has-started");
-    return json_build("{s{s[ss]}}", "exec", "command", "cat",
-                      CONTROL_DIRECTORY "/" SENTINEL_RESTORED);
-}
-
-/*
- * The probes of the workload also show when it is ready after a restore or a cold start. The
- * startup probe runs frequently, because a restore takes only seconds, but allows enough failures
- * for a cold start.
- *
- * The kubelet counts the initial delay of each probe from the start of the container. A delay that
- * suits a cold start would make a restored pod ready much later than necessary. No probe needs one:
- * the others begin when the startup probe has succeeded. charts/shared/templates/admission.yaml
- * does the same.
- */
-static void adapt_probes(json_t *container, enum pod_start start)
-{
-    json_t *probe = find_startup_probe(container, start);
-
-    (void)json_object_set_new(probe, "periodSeconds", json_integer(1));
-    /* The probe may be a copy of a readiness probe. For a startup probe, Kubernetes accepts only
-     * 1. */
-    (void)json_object_set_new(probe, "successThreshold", json_integer(1));
-    (void)json_object_set_new(probe, "failureThreshold", json_integer(RESTORE_TRIES));
-    (void)json_object_set_new(container, "startupProbe", probe);
-    (void)json_object_del(probe, "initialDelaySeconds");
-    (void)json_object_del(json_object_get(container, "livenessProbe"), "initialDelaySeconds");
-    (void)json_object_del(json_object_get(container, "readinessProbe"), "initialDelaySeconds");
-}
-
-/*
- * Waits for the restore, and then stands in for the restored program, whose first process is a
- * child of this shell: it passes on SIGTERM, and ends when the program has ended, so that the
- * kubelet restarts the container. `sleep infinity` would do neither. The shell can't know the exit
- * status of a process that it has not started. charts/shared/templates/admission.yaml has the same
- * text.
- *
- * The restart of a container leaves the old sentinel in its volume, which would satisfy a startup
- * probe. But the restore may begin and end before `rm` runs. Then the shell has a child already,
- * and writes the sentinel again.
- */
-#define WAIT_SCRIPT                                                            \
-    "restored=" CONTROL_DIRECTORY "/" SENTINEL_RESTORED "; "                   \
-    "children() { read -r pids </proc/thread-self/children; }; "               \
-    "stop() { status=0; [ -e $restored ] || exit 0; children; kill $pids; }; " \
-    "trap stop TERM; "                                                         \
-    "[ ! -e $restored ] || { rm -f $restored; children; "                      \
-    "[ ! \"$pids\" ] || echo pid=${pids%% *} >$restored; }; "                  \
-    "while :; do sleep 1 & wait $!; wait $!; [ -e $restored ] || continue; "   \
-    "children; [ \"$pids\" ] || break; done; "                                 \
-    "echo The restored program has ended; exit ${status:-1}"
-
 static int shape_target_container(json_t *spec, json_t *container, const struct pod_shape *shape,
                                   int start, struct error *error)
 {
-    json_t *command = json_object_get(container, "command");
-
-    (void)spec;
-    (void)shape;
-    /* The image or the user has already prepared the command. */
-    if (command_is_entrypoint(command))
-        start = POD_START_ENTRYPOINT;
-    adapt_probes(container, (enum pod_start)start);
-    if (start == POD_START_ASLEEP) {
-        (void)json_object_set_new(container, "command",
-                                  json_build("[sss]", "sh", "-c", WAIT_SCRIPT));
-        (void)json_object_del(container, "args");
-        return 0;
-    }
-    if (json_array_size(command) == 0) /* the entry point of the image is smart-entrypoint */
-        return set_variable(container, VARIABLE_WAIT, "true", error);
-    if (!command_is_entrypoint(command))
-        (void)json_array_insert_new(command, 0, json_string(ENTRYPOINT));
-    return 0;
+    return start_with_restore(spec, container, shape, (enum pod_start)start, error);
 }
 
 int pod_shape_target(json_t *pod, const struct pod_shape *shape, enum pod_start start,
@@ -542,8 +366,9 @@ int pod_shape_target(json_t *pod, const struct pod_shape *shape, enum pod_start 
 
     if (r == 0)
         r = name_snapshot(metadata, LABEL_TARGET_SNAPSHOT, shape, names, error);
-    /* This precedes adapt_probes(), which could make the source's probe the startup probe. */
+    /* This comes first, or the source's probe could become the startup probe. */
     remove_source_readiness(spec);
+    start_undo(spec);
     if (r == 0)
         r = shape_containers(spec, names, shape, shape_target_container, (int)start, error);
     if (r < 0)

@@ -24,6 +24,8 @@ struct pod_shape {
                                     without a profile; may be NULL */
     const char *gpu_library_image; /* image of the agent. Containers with GPUs get the library
                                       for GPU memory from it before a checkpoint; may be NULL */
+    const char *agent_image;       /* for POD_START_INJECT: where the entry point comes from */
+    bool assigns_users; /* the cluster chooses the user ids of containers, as OpenShift does */
 
     /* The volume claim with the snapshots, and its mount path, if pods mount it themselves
      * (podMount); else NULL. */
@@ -50,6 +52,9 @@ enum pod_start {
     POD_START_ENTRYPOINT, /* for placeholder images (docs/images.md): waits, and starts the
                              original command if the restore fails */
     POD_START_ASLEEP,     /* for any image with `sleep`; no cold start */
+    POD_START_INJECT,     /* for any image: an init container brings the entry point. Pass no
+                             `seccomp_profile`: a node that never had an agent lacks the file, and
+                             the pod would not start there */
 };
 
 /* Prepares a pod into which a snapshot is restored. */

@@ -318,7 +318,7 @@ def test_shape_needs_no_cluster():
     done = shape()
     contains(done.stdout, "kind: Service\n", "\n---\napiVersion: apps/v1\n",
              "\n        nvidia.com/snapshot-checkpoint-id: warm\n", "\n            cpu: \"0.1\"\n")
-    contains(done.stderr, "--start entrypoint")
+    contains(done.stderr, "will NOT start cold", "--agent-image")
     whole = json.loads(shape("--json", "--start", "entrypoint").stdout)
     equal([one["kind"] for one in whole["items"]], ["Service", "Deployment"])
     variables = whole["items"][1]["spec"]["template"]["spec"]["containers"][0]["env"]

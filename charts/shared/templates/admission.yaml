@@ -60,15 +60,40 @@ spec:
     - name: waits
       expression: >-
         size(variables.command) > 0 &&
-        ['/usr/local/bin/restore-entrypoint', '/usr/local/bin/smart-entrypoint'].exists(
-        program, variables.command[0].startsWith(program))
-    - name: placeholder
+        ['/usr/local/bin/restore-entrypoint', '/usr/local/bin/smart-entrypoint',
+        '/snapshot-entrypoint/restore-entrypoint'].exists(program, variables.command[0].startsWith(program))
+    # Such a container has nothing to start cold.
+    - name: sleeps
       expression: >-
-        variables.waits ||
-        variables.annotations[?'nvidia.com/restore-start'].orValue('asleep') == 'entrypoint'
-    # The image's own entry point, which is smart-entrypoint then.
+        size(variables.command) > 0 && (variables.command + variables.container.?args.orValue([])).join(' ').matches(
+        '^([a-z/]*sh -[a-z]+ (exec )?)?([a-z/]*/)?(sleep [a-z0-9]+|tail -f /dev/null)$')
+    - name: chosen
+      expression: variables.annotations[?'nvidia.com/restore-start'].orValue('inject')
+    # As in src/pods/start.c.
+    - name: start
+      expression: >-
+        variables.waits || variables.chosen == 'entrypoint' ? 'entrypoint'
+        : variables.sleeps || variables.chosen == 'asleep' ? 'asleep' : 'inject'
+    - name: inject
+      expression: variables.start == 'inject'
+    # The command is that of the image. A placeholder starts with smart-entrypoint; in other images,
+    # the dynamic loader hands the command to the entry point.
     - name: own
-      expression: variables.placeholder && size(variables.command) == 0
+      expression: variables.start != 'asleep' && size(variables.command) == 0
+    - name: entrypoint
+      expression: >-
+        variables.inject ? '/snapshot-entrypoint/restore-entrypoint' : '/usr/local/bin/restore-entrypoint'
+    - name: user
+      expression: >-
+        [variables.container.?securityContext.?runAsUser.orValue(0),
+        object.spec.?securityContext.?runAsUser.orValue(0), 65534].filter(user, user != 0)[0]
+    # The init container asks for as much as the workload, which changes nothing for the pod.
+    - name: resources
+      expression: >-
+        ['cpu', 'memory', 'ephemeral-storage'].filter(
+        name, name in variables.container.?resources.?limits.orValue({})).map(name, 'limits/' + name) +
+        ['cpu', 'memory', 'ephemeral-storage'].filter(
+        name, name in variables.container.?resources.?requests.orValue({})).map(name, 'requests/' + name)
     # The program's own. The first becomes the startup probe, and the others wait for that one.
     # `restore-entrypoint --has-started` does not count: it succeeds when a cold start begins.
     - name: probes
@@ -101,7 +126,10 @@ spec:
               volumes: [Object.spec.volumes{
                 name: 'snapshot-control',
                 emptyDir: Object.spec.volumes.emptyDir{}
-              }],
+              }] + (variables.inject ? [Object.spec.volumes{
+                name: 'snapshot-entrypoint',
+                emptyDir: Object.spec.volumes.emptyDir{}
+              }] : []),
               containers: [Object.spec.containers{
                 name: variables.container.name,
                 env: [
@@ -109,12 +137,21 @@ spec:
                   Object.spec.containers.env{name: 'DYN_SNAPSHOT_CONTROL_DIR', value: '/snapshot-control'}
                 ] + (variables.own ? [
                   Object.spec.containers.env{name: 'WAIT_FOR_CHECKPOINT', value: 'true'}
-                ] : []),
+                ] : []) + (variables.own && variables.inject ? [
+                  Object.spec.containers.env{name: 'LD_AUDIT', value: '/snapshot-entrypoint/restore-hook.so'}
+                ] : []) + (variables.start == 'asleep' || variables.container.?env.orValue([]).exists(
+                  variable, variable.name == 'RESTORE_AGENT_TIMEOUT') ? [] : [
+                  Object.spec.containers.env{name: 'RESTORE_AGENT_TIMEOUT', value: '8'}
+                ]),
                 volumeMounts: [Object.spec.containers.volumeMounts{
                   name: 'snapshot-control',
                   mountPath: '/snapshot-control',
                   subPath: variables.container.name
-                }]
+                }] + (variables.inject ? [Object.spec.containers.volumeMounts{
+                  name: 'snapshot-entrypoint',
+                  mountPath: '/snapshot-entrypoint',
+                  readOnly: true
+                }] : [])
               }]
             }
           }
@@ -124,11 +161,12 @@ spec:
           (variables.own || variables.waits ? [] : [JSONPatch{
             op: 'add',
             path: variables.path + '/command',
-            value: variables.placeholder
-              ? ['/usr/local/bin/restore-entrypoint'] + variables.command
-              : ['sh', '-c', "restored=/snapshot-control/restore-complete; children() { read -r pids </proc/thread-self/children; }; stop() { status=0; [ -e $restored ] || exit 0; children; kill $pids; }; trap stop TERM; [ ! -e $restored ] || { rm -f $restored; children; [ ! \"$pids\" ] || echo pid=${pids%% *} >$restored; }; while :; do sleep 1 & wait $!; wait $!; [ -e $restored ] || continue; children; [ \"$pids\" ] || break; done; echo The restored program has ended; exit ${status:-1}"]
+            value: variables.start == 'entrypoint' ? [variables.entrypoint] + variables.command
+              : variables.inject ? [variables.entrypoint, '--'] + variables.command
+              : ['sh', '-c', "complete=/snapshot-control/restore-complete; copy=/snapshot-control/.restored; restored() { [ -e $complete ] || [ -e $copy ]; }; children() { read -r pids </proc/thread-self/children; }; stop() { status=0; restored || exit 0; children; kill $pids; }; trap stop TERM; ! restored || { rm -f $complete $copy; children; [ ! \"$pids\" ] || { : >$copy; echo pid=${pids%% *} >$complete; }; }; while :; do sleep 1 & wait $! 2>&-; wait $! 2>&-; restored || continue; children; [ \"$pids\" ] || break; done; echo The restored program has ended; exit ${status:-1}"] +
+              (variables.sleeps ? [] : ['snapshot-waits'] + variables.command)
           }]) +
-          (variables.placeholder || !has(variables.container.args) ? [] : [JSONPatch{
+          (variables.start != 'asleep' || !variables.sleeps || !has(variables.container.args) ? [] : [JSONPatch{
             op: 'remove',
             path: variables.path + '/args'
           }]) +
@@ -141,9 +179,9 @@ spec:
             path: variables.path + '/startupProbe',
             value: Object.spec.containers.startupProbe{
               exec: Object.spec.containers.startupProbe.exec{
-                command: variables.placeholder
-                  ? ['/usr/local/bin/restore-entrypoint', '--has-started']
-                  : ['cat', '/snapshot-control/restore-complete']
+                command: variables.start == 'asleep'
+                  ? ['sh', '-c', '[ -e /snapshot-control/restore-complete ] || [ -e /snapshot-control/.restored ]']
+                  : [variables.entrypoint, '--has-started']
               }
             }
           }]) +
@@ -156,6 +194,48 @@ spec:
             op: 'add',
             path: variables.path + '/' + probe + '/initialDelaySeconds',
             value: 0
+          })
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: >-
+          !object.spec.volumes.exists(volume, volume.name == 'snapshot-entrypoint') ||
+          object.spec.?initContainers.orValue([]).exists(one, one.name == 'snapshot-entrypoint') ? [] :
+          (has(object.spec.initContainers) ? [] : [JSONPatch{
+            op: 'add',
+            path: '/spec/initContainers',
+            value: []
+          }]) + [JSONPatch{
+            op: 'add',
+            path: '/spec/initContainers/0',
+            value: Object.spec.initContainers{
+              name: 'snapshot-entrypoint',
+              image: {{ include "stasis.image" . | quote }},
+              imagePullPolicy: 'IfNotPresent',
+              command: ['/bin/cp', '/usr/local/libexec/stasis/restore-entrypoint',
+                '/usr/local/libexec/stasis/restore-hook.so', '/snapshot-entrypoint'],
+              securityContext: Object.spec.initContainers.securityContext{
+                {{- if not .Values.openshift.enabled }}
+                runAsUser: variables.user,
+                {{- end }}
+                runAsNonRoot: true,
+                allowPrivilegeEscalation: false,
+                readOnlyRootFilesystem: true,
+                capabilities: Object.spec.initContainers.securityContext.capabilities{drop: ['ALL']},
+                seccompProfile: Object.spec.initContainers.securityContext.seccompProfile{type: 'RuntimeDefault'}
+              },
+              volumeMounts: [Object.spec.initContainers.volumeMounts{
+                name: 'snapshot-entrypoint',
+                mountPath: '/snapshot-entrypoint'
+              }]
+            }
+          }] + ['', '/limits', '/requests'].map(part, JSONPatch{
+            op: 'add',
+            path: '/spec/initContainers/0/resources' + part,
+            value: {}
+          }) + variables.resources.map(part, JSONPatch{
+            op: 'copy',
+            from: variables.path + '/resources/' + part,
+            path: '/spec/initContainers/0/resources/' + part
           })
 ---
 apiVersion: {{ $api }}

@@ -27,6 +27,7 @@ spec:
         # Another configuration is another pod.
         checksum/config: {{ include (print $.Template.BasePath "/configmap.yaml") . | sha256sum }}
         kubectl.kubernetes.io/default-container: agent
+        nvidia.com/snapshot-entrypoint-image: {{ include "stasis.image" . | quote }}
         {{- if .Values.metrics.annotations }}
         prometheus.io/scrape: "true"
         prometheus.io/port: {{ include "stasis.port" . | quote }}

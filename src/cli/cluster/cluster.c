@@ -78,11 +78,7 @@ int cluster_read_pod(const struct invocation *invocation, json_t **ret_pod, stru
     json_auto_t *objects = NULL;
     int r = pod_manifest_read(option_text(invocation, "manifest"), &objects, error);
 
-    if (r == 0)
-        r = pod_manifest_take(objects, ret_pod, error);
-    if (r == 0)
-        cluster_choose_seccomp(invocation, *ret_pod);
-    return r;
+    return r < 0 ? r : pod_manifest_take(objects, ret_pod, error);
 }
 
 int cluster_read_id(const struct invocation *invocation, const char **ret_id, struct error *error)
@@ -150,6 +146,8 @@ const char *cluster_seccomp(const struct invocation *invocation)
 {
     const char *profile = option_text(invocation, "seccomp");
 
+    if (option_flag(invocation, "openshift") && !option_given(invocation, "seccomp"))
+        return NULL; /* restricted-v2 allows no profile of the node */
     return text_equal(profile, "none") ? NULL : profile;
 }
 
@@ -172,12 +170,6 @@ enum pod_readiness cluster_readiness(const struct invocation *invocation)
 {
     return text_equal(option_text(invocation, "ready-by"), "probe") ? POD_READY_BY_PROBE
                                                                     : POD_READY_BY_FILE;
-}
-
-enum pod_start cluster_start(const struct invocation *invocation)
-{
-    return text_equal(option_text(invocation, "start"), "entrypoint") ? POD_START_ENTRYPOINT
-                                                                      : POD_START_ASLEEP;
 }
 
 char *cluster_location(const struct cluster *cluster, const json_t *pod, const char *id)

@@ -56,9 +56,8 @@ const char *cluster_seccomp(const struct invocation *invocation);
  * stays. `pod`: a tree with `spec`. */
 void cluster_choose_seccomp(const struct invocation *invocation, json_t *pod);
 
-/* --ready-by and --start. */
+/* --ready-by. */
 enum pod_readiness cluster_readiness(const struct invocation *invocation);
-enum pod_start cluster_start(const struct invocation *invocation);
 
 /* The directory of a snapshot, as the agents see it, or as the pod sees it that mounts the volume.
  * Users without the right to read the agents' pods get the directory of the default settings. The

@@ -6,17 +6,18 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/cluster.h"
+#include "cli/cluster/start.h"
 #include "kube/object.h"
 #include "pods/restore.h"
 
 static int check_target_options(const struct invocation *invocation, struct error *error)
 {
-    static const char *const for_new_pods[] = {"start", "seccomp"};
+    static const char *const for_new_pods[] = {"start", "seccomp", "agent-image", "openshift"};
     bool existing = option_given(invocation, "pod");
 
     if (existing == option_given(invocation, "manifest"))
         return error_set(error, "usage", 0, "'restore' needs either --manifest FILE or --pod NAME");
-    for (size_t i = 0; existing && i < 2; i++) {
+    for (size_t i = 0; existing && i < sizeof for_new_pods / sizeof for_new_pods[0]; i++) {
         if (option_given(invocation, for_new_pods[i]))
             return error_set(error, "usage", 0, "--%s is for new pods and can't be used with --pod",
                              for_new_pods[i]);
@@ -25,13 +26,17 @@ static int check_target_options(const struct invocation *invocation, struct erro
 }
 
 static int create_pod(const struct invocation *invocation, const struct cluster *cluster,
-                      const struct pod_shape *shape, json_t **ret_pod, struct error *error)
+                      struct pod_shape shape, json_t **ret_pod, struct error *error)
 {
+    CLEANUP(free_ptr) char *image = NULL;
     json_auto_t *pod = NULL;
+    enum pod_start start;
     int r = cluster_read_pod(invocation, &pod, error);
 
     if (r == 0)
-        r = pod_restore_shape(pod, shape, cluster_start(invocation), error);
+        r = start_choose(invocation, kube_namespace(pod), pod, &shape, &start, &image, error);
+    if (r == 0)
+        r = pod_restore_shape(pod, &shape, start, error);
     if (r < 0)
         return r;
     cluster_set_namespace(cluster, pod);
@@ -44,7 +49,7 @@ static int request_restore(const struct invocation *invocation, const struct clu
     const char *name = option_text(invocation, "pod");
 
     if (!name)
-        return create_pod(invocation, cluster, shape, ret_pod, error);
+        return create_pod(invocation, cluster, *shape, ret_pod, error);
     return pod_restore_into(cluster->client, cluster_namespace(cluster), name, shape, ret_pod,
                             error);
 }
@@ -54,7 +59,7 @@ int command_restore_pod(const struct invocation *invocation, struct error *error
     CLEANUP(cluster_done) struct cluster cluster = {0};
     CLEANUP(free_names) char **containers = NULL;
     CLEANUP(free_ptr) char *location = NULL;
-    struct pod_shape shape = {.seccomp_profile = cluster_seccomp(invocation)};
+    struct pod_shape shape = {0};
     bool waits = option_flag(invocation, "wait");
     json_auto_t *pod = NULL;
     int r = check_target_options(invocation, error);

@@ -7,6 +7,7 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "cli/cluster/cluster.h"
+#include "cli/cluster/start.h"
 #include "cli/output.h"
 #include "kube/object.h"
 #include "kube/yaml-tree.h"
@@ -43,7 +44,8 @@ static int print_checkpoint_job(const struct invocation *invocation, const json_
     struct pod_checkpoint checkpoint = {.id = shape->id,
                                         .container =
                                             shape->containers ? shape->containers[0] : NULL,
-                                        .seccomp_profile = shape->seccomp_profile,
+                                        .seccomp_profile = cluster_seccomp(invocation),
+                                        .assigns_users = option_flag(invocation, "openshift"),
                                         .gpu_library_image = option_text(invocation, "gpu-library"),
                                         .readiness = cluster_readiness(invocation),
                                         .timeout_sec = POD_CHECKPOINT_SEC};
@@ -65,14 +67,14 @@ static int print_checkpoint_job(const struct invocation *invocation, const json_
 }
 
 /* Replaces a pod by a new one without the fields that an API server has added. */
-static int shape_single_pod(const struct invocation *invocation, json_t *object,
-                            const struct pod_shape *shape, struct error *error)
+static int shape_single_pod(json_t *object, const struct pod_shape *shape, enum pod_start start,
+                            struct error *error)
 {
     json_auto_t *objects = json_build("[O]", object), *pod = NULL;
     int r = pod_manifest_take(objects, &pod, error);
 
     if (r == 0)
-        r = pod_restore_shape(pod, shape, cluster_start(invocation), error);
+        r = pod_restore_shape(pod, shape, start, error);
     if (r < 0)
         return r;
     (void)json_object_clear(object);
@@ -80,34 +82,32 @@ static int shape_single_pod(const struct invocation *invocation, json_t *object,
 }
 
 static int print_shaped_manifest(const struct invocation *invocation, json_t *objects,
-                                 const struct pod_shape *shape, struct error *error)
+                                 struct pod_shape shape, struct error *error)
 {
-    enum pod_start start = cluster_start(invocation);
+    CLEANUP(free_ptr) char *image = NULL;
+    enum pod_start start;
     json_t *object, *template;
     int r = pod_manifest_find(objects, &object, error);
 
     if (r < 0)
         return r;
     template = pod_manifest_template(object);
-    cluster_choose_seccomp(invocation, template);
-    if (template == object)
-        r = shape_single_pod(invocation, object, shape, error);
-    else
-        r = pod_shape_target(template, shape, start, error);
+    r = start_choose(invocation, kube_namespace(object), template, &shape, &start, &image, error);
     if (r < 0)
         return r;
-    if (template != object && start == POD_START_ASLEEP &&
-        !text_equal(kube_text(template, "spec", "restartPolicy"), "Never"))
-        reporter_note(invocation->reporter, "If the restore fails, the pod does nothing; with "
-                                            "--start entrypoint it starts normally");
-    print_objects(invocation, objects);
-    return 0;
+    if (template == object)
+        r = shape_single_pod(object, &shape, start, error);
+    else
+        r = pod_shape_target(template, &shape, start, error);
+    if (r == 0)
+        print_objects(invocation, objects);
+    return r;
 }
 
 int command_shape(const struct invocation *invocation, struct error *error)
 {
     CLEANUP(free_names) char **containers = NULL;
-    struct pod_shape shape = {.seccomp_profile = cluster_seccomp(invocation)};
+    struct pod_shape shape = {0};
     json_auto_t *objects = NULL;
     int r = cluster_read_id(invocation, &shape.id, error);
 
@@ -120,5 +120,5 @@ int command_shape(const struct invocation *invocation, struct error *error)
     shape.containers = (const char *const *)containers;
     return option_flag(invocation, "source")
                ? print_checkpoint_job(invocation, objects, &shape, error)
-               : print_shaped_manifest(invocation, objects, &shape, error);
+               : print_shaped_manifest(invocation, objects, shape, error);
 }

@@ -26,8 +26,8 @@
         .name = "seccomp", .value = "PROFILE", .type = VALUE_TEXT, .initial = SECCOMP_PROFILE,    \
         .help = "Seccomp profile of the pod, by its name on the nodes",                           \
         .more = "The default profile comes with the agent's chart and turns off io_uring, which " \
-                "can't be saved. It is only used for pods that have no profile. none: do not "    \
-                "change the profile of the pod.",                                                 \
+                "can't be saved. It is only used for pods that have no profile, and not with "    \
+                "--start inject. none: do not change the profile of the pod.",                    \
         .example = "snapshotctl " command " --seccomp none"                                       \
     }
 #define OPTION_GPU_LIBRARY(command)                                                              \
@@ -46,16 +46,31 @@
                 "the only container.",                                                        \
         .example = "snapshotctl " command " --containers engine-0,engine-1"                   \
     }
-#define OPTION_START(command)                                                                    \
+#define OPTION_START(command)                                                                     \
+    {                                                                                             \
+        .name = "start", .value = "HOW", .type = VALUE_CHOICE, .initial = "inject",               \
+        .choices = "inject|entrypoint|asleep", .completion = COMPLETE_CHOICES,                    \
+        .help = "What the container runs until it is restored",                                   \
+        .more = "inject: restore-entrypoint, which an init container brings into any image. It "  \
+                "starts the original command if the restore fails. entrypoint: the same program " \
+                "of a placeholder image. asleep: a shell script, for which the image needs `sh` " \
+                "and `sleep`; the pod does not start if the restore fails.",                      \
+        .example = "snapshotctl " command " --start entrypoint"                                   \
+    }
+#define OPTION_AGENT_IMAGE(command)                                                              \
     {                                                                                            \
-        .name = "start", .value = "HOW", .type = VALUE_CHOICE, .initial = "asleep",              \
-        .choices = "asleep|entrypoint", .completion = COMPLETE_CHOICES,                          \
-        .help = "What the container runs until it is restored",                                  \
-        .more = "asleep: a shell script, for which the image needs `sh` and `sleep`. It passes " \
-                "on SIGTERM, and ends when the restored program ends. entrypoint: "              \
-                "restore-entrypoint, which only placeholder images contain. It also passes on "  \
-                "the exit status, and starts the original command if the restore fails.",        \
-        .example = "snapshotctl " command " --start entrypoint"                                  \
+        .name = "agent-image", .value = "IMAGE", .type = VALUE_TEXT,                             \
+        .help = "Image of the agent, which contains restore-entrypoint",                         \
+        .more = "For --start inject. By default the cluster is asked for it. If that fails and " \
+                "--start is not given, the pods start asleep, and a note says so.",              \
+        .example = "snapshotctl " command " --agent-image agent:1"                               \
+    }
+#define OPTION_OPENSHIFT(command)                                                  \
+    {                                                                              \
+        .name = "openshift", .type = VALUE_FLAG,                                   \
+        .help = "Leave user ids and the seccomp profile to the cluster",           \
+        .more = "OpenShift's default constraints refuse a pod that chooses them.", \
+        .example = "snapshotctl " command " --openshift"                           \
     }
 #define OPTION_READY(command)                                                                   \
     {                                                                                           \
@@ -104,6 +119,7 @@ static const struct option_definition checkpoint_options[] = {
      .example = "snapshotctl checkpoint --manifest worker.yaml --container engine"},
     OPTION_READY(CHECKPOINT),
     OPTION_SECCOMP(CHECKPOINT),
+    OPTION_OPENSHIFT(CHECKPOINT),
     OPTION_GPU_LIBRARY(CHECKPOINT),
     {.name = "cuda-checkpoint-wrap",
      .type = VALUE_FLAG,
@@ -181,7 +197,9 @@ static const struct option_definition restore_options[] = {
     OPTION_NAMESPACE(RESTORE),
     OPTION_CONTEXT(RESTORE),
     OPTION_START(RESTORE),
+    OPTION_AGENT_IMAGE(RESTORE),
     OPTION_SECCOMP(RESTORE),
+    OPTION_OPENSHIFT(RESTORE),
     {.name = "wait",
      .letter = 'w',
      .type = VALUE_FLAG,
@@ -245,6 +263,9 @@ static const struct option_definition shape_options[] = {
      .example = "snapshotctl shape --manifest deployment.yaml --checkpoint-id warm"},
     OPTION_CONTAINERS(SHAPE),
     OPTION_START(SHAPE),
+    OPTION_AGENT_IMAGE(SHAPE),
+    OPTION_NAMESPACE(SHAPE),
+    OPTION_CONTEXT(SHAPE),
     {.name = "source",
      .type = VALUE_FLAG,
      .help = "Print the Job that takes the snapshot instead",
@@ -254,6 +275,7 @@ static const struct option_definition shape_options[] = {
      .example = "snapshotctl shape --manifest deployment.yaml --checkpoint-id warm --source"},
     OPTION_READY(SHAPE " --source"),
     OPTION_SECCOMP(SHAPE),
+    OPTION_OPENSHIFT(SHAPE),
     OPTION_GPU_LIBRARY(SHAPE " --source"),
     END_OF_OPTIONS,
 };
@@ -270,7 +292,9 @@ const struct command shape_definition = {
     .description =
         "Adds to a manifest what the agent needs to restore a snapshot, and prints the result. "
         "After you have applied it, each new pod continues from the snapshot, also when a "
-        "Deployment is scaled up. This command does not contact the cluster.",
+        "Deployment is scaled up. A pod that can't be restored starts cold.\n\n"
+        "This command changes nothing in the cluster. It only asks for the image of the agent, "
+        "unless --agent-image names that or --start needs none.",
     .options = shape_options,
     .synopsis = "--manifest FILE --checkpoint-id ID [OPTION...]",
     .examples = shape_examples,

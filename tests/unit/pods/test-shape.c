@@ -11,6 +11,7 @@
 #include "basic/text.h"
 #include "kube/object.h"
 #include "pods/shape.h"
+#include "pods/waiting.h"
 #include "protocol/vocabulary.h"
 
 static const struct pod_shape shape = {.id = "one", .seccomp_profile = "profiles/p.json"};
@@ -26,6 +27,17 @@ static json_t *parse(const char *text)
 static json_t *container_of(const json_t *pod, size_t position)
 {
     return json_array_get(kube_get(pod, "spec", "containers"), position);
+}
+
+static json_t *init_container_of(const json_t *pod)
+{
+    return json_array_get(kube_get(pod, "spec", "initContainers"), 0);
+}
+
+/* An element of the member `command`. */
+static const char *word(const json_t *object, size_t position)
+{
+    return json_string_value(json_array_get(kube_get(object, "command"), position));
 }
 
 static json_t *worker(void)
@@ -213,8 +225,9 @@ static void test_target_without_command(void **state)
     json_decref(pod);
     pod = parse("{\"spec\": {\"containers\": [{\"name\": \"a\", \"args\": [\"x\"]}]}}");
     assert_int_equal(pod_shape_target(pod, &shape, POD_START_ASLEEP, NULL), 0);
-    assert_int_equal(json_array_size(kube_get(container_of(pod, 0), "command")), 3);
-    assert_null(kube_get(container_of(pod, 0), "args"));
+    /* The script ignores its arguments, but the agent compares them with those of the snapshot. */
+    assert_int_equal(json_array_size(kube_get(container_of(pod, 0), "command")), 4);
+    assert_int_equal(json_array_size(kube_get(container_of(pod, 0), "args")), 1);
     json_decref(pod);
 }
 
@@ -305,38 +318,123 @@ static json_t *gpu_worker(const char *variables)
 
 static void test_gpu_library(void **state)
 {
-    static const char *const refused[] = {
-        "{\"name\": \"LD_PRELOAD\", \"value\": \"/own.so\"}",
-        "{\"name\": \"STASIS_GPU_MEMORY\", \"value\": \"driver\"}"};
     const struct pod_shape with_library = {.id = "one", .gpu_library_image = "agent:1"};
-    json_t *pod = gpu_worker(""), *once;
+    json_t *pod = gpu_worker("{\"name\": \"LD_PRELOAD\", \"value\": \"/own.so\"}"), *once;
     const json_t *before;
 
     (void)state;
     assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);
-    assert_string_equal(variable(container_of(pod, 0), "LD_PRELOAD"),
-                        CONTROL_DIRECTORY "/libstasis-gpumem.so");
+    /* The entry point adds the library to what the pod or the image preloads. */
+    assert_string_equal(variable(container_of(pod, 0), "LD_PRELOAD"), "/own.so");
+    assert_string_equal(variable(container_of(pod, 0), VARIABLE_HOOK), ENTRYPOINT_HOOK);
+    assert_string_equal(variable(container_of(pod, 0), VARIABLE_SOURCE), "true");
+    assert_false(container_only_waits(container_of(pod, 0)));
     before = kube_get(pod, "spec", "initContainers");
-    assert_int_equal(json_array_size(before), 2);
+    assert_int_equal(json_array_size(before), 1);
     assert_string_equal(kube_text(json_array_get(before, 0), "image"), "agent:1");
-    /* As the workload's user, in its image. */
-    assert_string_equal(kube_text(json_array_get(before, 1), "image"), "i");
-    assert_int_equal(kube_number(json_array_get(before, 1), "securityContext", "runAsUser"), 7);
+    assert_true(text_ends_with(word(json_array_get(before, 0), 3), "/libstasis-gpumem.so"));
     once = json_deep_copy(pod);
     assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);
     assert_true(json_equal(pod, once));
     json_decref(once);
     json_decref(pod);
-    for (size_t i = 0; i < 2; i++) {
-        pod = gpu_worker(refused[i]);
-        assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);
-        assert_null(kube_get(pod, "spec", "initContainers"));
-        json_decref(pod);
-    }
+    pod = gpu_worker("{\"name\": \"STASIS_GPU_MEMORY\", \"value\": \"driver\"}");
+    assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);
+    assert_null(kube_get(pod, "spec", "initContainers"));
+    json_decref(pod);
     pod = worker(); /* without GPUs */
     assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);
     assert_null(kube_get(pod, "spec", "initContainers"));
     json_decref(pod);
+}
+
+static const struct pod_shape injecting = {.id = "one", .agent_image = "agent:1"};
+
+static void test_injected_before_command(void **state)
+{
+    json_auto_t *pod = worker(), *once = NULL;
+    const json_t *main_container;
+
+    (void)state;
+    assert_int_equal(pod_shape_target(pod, &injecting, POD_START_INJECT, NULL), 0);
+    main_container = container_of(pod, 1);
+    assert_string_equal(word(main_container, 0), ENTRYPOINT_INJECTED);
+    assert_string_equal(word(main_container, 1), "--");
+    assert_string_equal(word(main_container, 2), "python3");
+    assert_int_equal(json_array_size(kube_get(main_container, "args")), 1);
+    assert_null(variable(main_container, VARIABLE_HOOK));
+    assert_string_equal(variable(main_container, VARIABLE_AGENT_TIMEOUT), "8");
+    assert_true(container_only_waits(main_container));
+    assert_string_equal(kube_text(init_container_of(pod), "image"), "agent:1");
+    assert_int_equal(kube_number(init_container_of(pod), "securityContext", "runAsUser"), 65534);
+    once = json_deep_copy(pod);
+    assert_int_equal(pod_shape_target(pod, &injecting, POD_START_INJECT, NULL), 0);
+    assert_true(json_equal(pod, once));
+}
+
+/* A `command` would replace that of the image, which a cold start needs. */
+static void test_injected_without_command(void **state)
+{
+    json_auto_t *pod = gpu_worker("{\"name\": \"RESTORE_AGENT_TIMEOUT\", \"value\": \"60\"}");
+    json_auto_t *audited = gpu_worker("{\"name\": \"LD_AUDIT\", \"value\": \"/own.so\"}");
+
+    (void)state;
+    assert_int_equal(pod_shape_target(pod, &injecting, POD_START_INJECT, NULL), 0);
+    assert_null(kube_get(container_of(pod, 0), "command"));
+    assert_string_equal(variable(container_of(pod, 0), VARIABLE_HOOK), ENTRYPOINT_HOOK);
+    assert_string_equal(variable(container_of(pod, 0), VARIABLE_AGENT_TIMEOUT), "60");
+    assert_string_equal(word(kube_get(container_of(pod, 0), "startupProbe", "exec"), 0),
+                        ENTRYPOINT_INJECTED);
+    assert_true(container_only_waits(container_of(pod, 0)));
+    assert_true(pod_shape_target(audited, &injecting, POD_START_INJECT, NULL) < 0);
+}
+
+/* The pod stays admitted, keeps its class of service, and asks for no second GPU. */
+static void test_init_container_fits_pod(void **state)
+{
+    static const char text[] =
+        "{\"spec\": {\"securityContext\": {\"runAsUser\": 7}, \"containers\": [{\"name\": \"a\", "
+        "\"resources\": {\"limits\": {\"cpu\": 4, \"memory\": \"8Gi\", \"nvidia.com/gpu\": 1}}}]}}";
+    const struct pod_shape openshift = {.id = "one", .agent_image = "a", .assigns_users = true};
+    json_auto_t *pod = parse(text), *other = worker();
+    json_auto_t *resources = parse("{\"limits\": {\"cpu\": 4, \"memory\": \"8Gi\"}}");
+
+    (void)state;
+    assert_int_equal(pod_shape_target(pod, &injecting, POD_START_INJECT, NULL), 0);
+    assert_true(json_equal(kube_get(init_container_of(pod), "resources"), resources));
+    assert_int_equal(kube_number(init_container_of(pod), "securityContext", "runAsUser"), 7);
+    assert_int_equal(pod_shape_target(other, &openshift, POD_START_INJECT, NULL), 0);
+    assert_null(kube_get(init_container_of(other), "securityContext", "runAsUser"));
+}
+
+/* The manifest of a running Deployment gives the same pods as the one that the user wrote. */
+static void test_shaped_again(void **state)
+{
+    static const enum pod_start starts[] = {POD_START_INJECT, POD_START_ASLEEP};
+
+    (void)state;
+    for (size_t i = 0; i < 4; i++) {
+        json_auto_t *plain = i < 2 ? worker() : gpu_worker(""), *shaped = json_deep_copy(plain);
+
+        assert_int_equal(pod_shape_target(shaped, &injecting, starts[i % 2], NULL), 0);
+        assert_int_equal(pod_shape_source(shaped, &injecting, POD_READY_BY_FILE, NULL, NULL), 0);
+        assert_int_equal(pod_shape_source(plain, &injecting, POD_READY_BY_FILE, NULL, NULL), 0);
+        assert_true(json_equal(shaped, plain));
+    }
+}
+
+/* After a cold start, such a pod would be ready without a workload. */
+static void test_sleeper_is_not_started_cold(void **state)
+{
+    json_auto_t *pod = parse("{\"spec\": {\"containers\": [{\"name\": \"a\", \"command\": "
+                             "[\"sleep\"], \"args\": [\"infinity\"]}]}}");
+
+    (void)state;
+    assert_int_equal(pod_shape_target(pod, &injecting, POD_START_INJECT, NULL), 0);
+    assert_null(kube_get(pod, "spec", "initContainers"));
+    assert_string_equal(word(container_of(pod, 0), 0), "sh");
+    assert_int_equal(json_array_size(kube_get(container_of(pod, 0), "command")), 3);
+    assert_null(kube_get(container_of(pod, 0), "args"));
 }
 
 static void test_job(void **state)
@@ -368,6 +466,11 @@ int main(void)
         cmocka_unit_test(test_target_that_waits),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_gpu_library),
+        cmocka_unit_test(test_injected_before_command),
+        cmocka_unit_test(test_injected_without_command),
+        cmocka_unit_test(test_init_container_fits_pod),
+        cmocka_unit_test(test_shaped_again),
+        cmocka_unit_test(test_sleeper_is_not_started_cold),
         cmocka_unit_test(test_job),
     };
 
