@@ -19,7 +19,7 @@ static const struct {
       "start it with NCCL_MNNVL_ENABLE=0"}},
     {GPUMEM_UNMOVABLE_IPC,
      {"gpu-memory-ipc-small", "has opened a small allocation of another process by CUDA IPC",
-      "start it without NCCL_CUMEM_ENABLE=0"}},
+      "share only allocations of 2 MiB or more, of processes with the library"}},
     {GPUMEM_UNMOVABLE_OTHER,
      {"gpu-memory-unknown", "shares a kind of GPU memory that Stasis does not know",
       "take the checkpoint before it does"}},

@@ -14,6 +14,8 @@
  *     host        host memory by handles that become descriptors
  *     small       like legacy, with an allocation of a few kilobytes
  *     multicast   like descriptor, and there is a multicast object (never on a real driver)
+ *     nccl        what NCCL chooses on GPUs with NVSwitch: multicast without NCCL_NVLS_ENABLE=0,
+ *                 else legacy with NCCL_CUMEM_ENABLE=0, else descriptor
  *
  * In each round every rank makes data, waits on its GPU until the others have theirs, adds all of
  * it up, and waits until the others have read its own. The ways take turns. Ranks submit some
@@ -232,6 +234,10 @@ static void share_legacy(int way, size_t length)
 {
     struct cu_ipc_memory handle;
 
+    /* NCCL tries it first, with memory that nobody opens. */
+    must(cuMemAlloc_v2(&boxes[way][own_rank], length));
+    must(cuIpcGetMemHandle(&handle, boxes[way][own_rank]));
+    must(cuMemFree_v2(boxes[way][own_rank]));
     must(cuMemAlloc_v2(&boxes[way][own_rank], length));
     must(cuIpcGetMemHandle(&handle, boxes[way][own_rank]));
     for (int other = 0; other < rank_count; other++) {
@@ -472,6 +478,20 @@ static void answer(int number)
     (void)printf("ok %u\n", wanted);
 }
 
+static bool is_turned_off(const char *variable)
+{
+    const char *value = getenv(variable);
+
+    return value && strcmp(value, "0") == 0;
+}
+
+static enum way way_of_nccl(void)
+{
+    if (!is_turned_off("NCCL_NVLS_ENABLE"))
+        return MULTICAST;
+    return is_turned_off("NCCL_CUMEM_ENABLE") ? LEGACY : DESCRIPTOR;
+}
+
 static void read_ways(char **names)
 {
     for (; *names; names++) {
@@ -479,6 +499,8 @@ static void read_ways(char **names)
 
         while (way < WAYS_MAX && strcmp(way_names[way], *names) != 0)
             way++;
+        if (strcmp(*names, "nccl") == 0)
+            way = way_of_nccl();
         if (way == WAYS_MAX || way_count == WAYS_MAX)
             fail("there is no way \"%s\"", *names);
         ways[way_count] = (enum way)way;

@@ -45,6 +45,16 @@ def test_two_ranks(setup):
     saved_twice(ranks(setup, *NCCL))
 
 
+@pytest.mark.parametrize("variables", [("NCCL_CUMEM_ENABLE=0", "NCCL_NVLS_ENABLE=0"), ("NCCL_NVLS_ENABLE=0",)],
+                         ids=["Dynamo 1.1 to 1.5", "Dynamo 1.6"])
+def test_settings_of_dynamo(setup, variables):
+    # The smallest buffers that NCCL shares have exactly 2 MiB (CUDA_IPC_MIN).
+    setup.machine(*GPUS[:2])
+    source = Program(setup, "env", *variables, program("CUDA_RANK_WORKLOAD"), "--size", 2, "nccl")
+    source.verify()
+    saved_twice(source)
+
+
 def test_two_ranks_on_one_gpu(setup):
     saved_twice(ranks(setup, *NCCL, gpus=1, options=["--wait-on-host"]))
 
@@ -108,7 +118,7 @@ def test_memory_that_cant_return(setup):
     # It is found before anything is touched, and the message has the cure.
     for way, code, cure in (("multicast", "gpu-memory-multicast", "NCCL_NVLS_ENABLE=0"),
                             ("host", "gpu-memory-host-shared", "NCCL_CUMEM_HOST_ENABLE=0"),
-                            ("small", "gpu-memory-ipc-small", "NCCL_CUMEM_ENABLE=0")):
+                            ("small", "gpu-memory-ipc-small", "2 MiB or more")):
         source = ranks(setup, way)
         for command in (("checkpoint", source.name), ("suspend", source.name)):
             done = source.call(*command)
