@@ -8,6 +8,7 @@
 #include "basic/fault.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "capture/gpu-worker.h"
 #include "capture/steps.h"
 #include "gpumem/direct.h"
 #include "gpumem/storage-copy.h"
@@ -81,10 +82,9 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
     /* Creating a CUDA context takes long, so the process that copies starts before anything is
      * stopped. */
     r = device_save_prepare(bulk, &options, &memory->save, error);
-    /* A source that continues is only frozen for a short time, so this also waits until that
-     * process is ready. */
-    return r < 0 || !capture->request->leave_running ? r
-                                                     : device_save_await_ready(memory->save, error);
+    return r < 0 ? r
+                 : capture_await_gpu_worker(&capture->gpus, &memory->save,
+                                            capture->request->reporter, error);
 }
 
 /* Each locked process has handed over a descriptor for its device memory (a vault). */
@@ -150,6 +150,7 @@ static int finish_direct(struct capture *capture, struct error *error)
         return 0;
     phases_next(&capture->phases, "device memory");
     r = device_save_finish(capture->device_memory.save, &progress, error);
+    device_save_report_zeros(capture->device_memory.save, capture->request->reporter);
     if (r == 0 && device_save_unmatched(capture->device_memory.save) > 0)
         reporter_note(capture->request->reporter,
                       "processes outside the snapshot use some of the same GPU memory; restored "

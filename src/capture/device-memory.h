@@ -14,7 +14,8 @@ struct capture_device_memory {
     size_t count;
 };
 
-/* Starts the process that will copy the memory. Call it before anything is stopped. */
+/* Starts the process that will copy the memory, and waits until it is ready (gpu-worker.h). Call it
+ * before anything is stopped. */
 int capture_device_memory_prepare(struct capture *capture, struct error *error);
 
 /* Starts the copy, once the memory has been handed over. */

@@ -7,6 +7,7 @@
 #include "basic/fault.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "capture/gpu-worker.h"
 #include "cuda/devices.h"
 #include "cuda/gpu-memory.h"
 #include "gpumem/direct.h"
@@ -172,15 +173,16 @@ int capture_gpus_describe(struct capture_gpus *gpus, const struct capture_source
 /* A process that is still starting has no device memory yet, and so gets the path "staged". If it
  * gets some before its GPU is locked, perhaps from another process, the driver would save that
  * memory but could not restore it. */
-int capture_gpus_check_paths(const struct cuda_group *group, struct error *error)
+int capture_gpus_check_paths(const struct capture_gpus *gpus, struct error *error)
 {
-    for (size_t i = 0; i < group->count; i++) {
-        const struct cuda_process *process = &group->processes[i];
+    for (size_t i = 0; i < gpus->group.count; i++) {
+        const struct cuda_process *process = &gpus->group.processes[i];
         struct gpumem_reply reply = {.objects = 0};
 
         if (device_path_at(process->path) == &device_path_staged)
             reply = shared_memory_of(process->pid);
-        if (reply.objects > 0 || reply.unmovable)
+        if ((reply.objects > 0 || reply.unmovable) &&
+            !(gpus->without_worker && capture_can_stage(process->pid, &reply)))
             return error_set(error, "gpu-memory-changed", 0,
                              "Process %d has allocated its first GPU memory meanwhile",
                              (int)process->pid);
@@ -214,7 +216,7 @@ int capture_gpus_lock(struct capture_gpus *gpus, unsigned timeout_seconds, struc
     int r = cuda_group_quiesce(&gpus->group, timeout_seconds * 1000, error);
 
     if (r == 0)
-        r = capture_gpus_check_paths(&gpus->group, error);
+        r = capture_gpus_check_paths(gpus, error);
     return r < 0 ? r : fault_point("capture-locked", error);
 }
 

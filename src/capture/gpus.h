@@ -17,7 +17,8 @@ struct capture_gpus {
     struct stasis_cu_uuid uuids[CUDA_GPUS_MAX];
     uint64_t used[CUDA_GPUS_MAX]; /* bytes on each of them; 0: unknown */
     size_t uuid_count;
-    double seconds; /* time in the NVIDIA driver while the tree was frozen */
+    double seconds;      /* time in the NVIDIA driver while the tree was frozen */
+    bool without_worker; /* processes with the library have the path "staged" (gpu-worker.h) */
 };
 
 /* Finds the processes of the tree that have CUDA state. */
@@ -38,7 +39,7 @@ int capture_gpus_lock(struct capture_gpus *gpus, unsigned timeout_seconds, struc
 
 /* Checks that the device paths of locked processes are still right. If not ("gpu-memory-changed"),
  * the capture has to begin again. */
-int capture_gpus_check_paths(const struct cuda_group *group, struct error *error);
+int capture_gpus_check_paths(const struct capture_gpus *gpus, struct error *error);
 
 /* Opens the socket between CRIU's plugin and the broker. `ret_socket` is unchanged if the broker
  * has nothing to save. `directory` is that of the snapshot. */

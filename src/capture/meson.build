@@ -2,7 +2,7 @@ preflight_sources = []
 subdir('preflight')
 capture_lib = static_library('capture',
   'capture.c', 'connections.c', 'container.c', 'descriptors.c', 'describe.c', 'device-memory.c', 'dump.c',
-  'environment.c', 'extra-state.c', 'failure.c', 'file-servers.c', 'files.c', 'gpus.c', 'group.c',
+  'environment.c', 'extra-state.c', 'failure.c', 'file-servers.c', 'files.c', 'gpu-worker.c', 'gpus.c', 'group.c',
   'memory.c', 'rehearse.c', 'socket-names.c', 'source.c', 'stage.c', preflight_sources,
   include_directories: source_dir,
   dependencies: [basic, proc, cuda, gpumem, image, store, criu, criu_messages, memory, container, jansson])

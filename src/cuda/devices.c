@@ -19,6 +19,7 @@
 #include "basic/text.h"
 #include "cuda/driver.h"
 #include "cuda/nvml.h"
+#include "cuda/visible.h"
 
 /* Copies the value of a line "Key:   value" of a /proc file. */
 static bool proc_value(const char *text, const char *key, char *value, size_t size)
@@ -181,9 +182,11 @@ int cuda_devices_probe(struct cuda_devices *ret_devices, struct error *error)
         return error_set(error, "cuda-worker-died", 0,
                          "NVIDIA's libraries crashed while they listed the GPUs");
     r = error_unpack(&answer->packet, (size_t)received - offsetof(struct answer, packet), error);
-    if (r == 0)
-        *ret_devices = answer->devices;
-    return r;
+    if (r < 0)
+        return r;
+    cuda_visible_record(&answer->devices);
+    *ret_devices = answer->devices;
+    return 0;
 }
 
 static bool has_device_file(int directory, const struct cuda_gpu *gpu)

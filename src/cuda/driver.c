@@ -10,6 +10,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "cuda/visible.h"
 
 /* The newest version of the interface for which our declarations were written. */
 static const int known_version = 13040;
@@ -125,6 +126,7 @@ int cuda_driver_initialize(struct cuda_driver *driver, struct error *error)
 
     if (driver->initialized)
         return 0;
+    cuda_visible_hide_mig();
     result = driver->init(0);
     if (result != STASIS_CU_SUCCESS)
         return error_set(error, "cuda-driver-broken", 0, "The CUDA driver can't start: \"%s\"",

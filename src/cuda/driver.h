@@ -40,7 +40,7 @@ struct cuda_driver {
 int cuda_driver_open(struct cuda_driver *ret_driver, struct error *error);
 
 /* Calls cuInit once. Only restoring needs it, when the persistence mode of the GPUs is off.
- * "cuda-driver-broken". */
+ * GPUs in MIG mode are hidden (cuda/visible.h). "cuda-driver-broken". */
 int cuda_driver_initialize(struct cuda_driver *driver, struct error *error);
 
 /* Check that the driver supports a feature. -EOPNOTSUPP "cuda-driver-too-old", with the missing

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "basic/error-packet.h"
 #include "basic/file.h"
 #include "basic/ipc.h"
 #include "basic/json-build.h"
@@ -41,6 +42,12 @@ struct imported_memory {
     uint64_t size;
 };
 
+/* The first failures after which the leaf has continued. A packet of zeros means success. */
+struct worker_problems {
+    struct error_packet gpu;   /* one of several GPUs has refused a context */
+    struct error_packet zeros; /* the search for zeros */
+};
+
 struct device_save {
     struct bulk_writer *bulk;
     unsigned threads;
@@ -54,6 +61,7 @@ struct device_save {
     struct saved_process processes[DEVICE_SAVE_PROCESSES];
     size_t count;
     struct shared_objects *shared_objects; /* memory that this process shares with the leaf */
+    struct worker_problems *problems;      /* likewise */
 
     /* The members from here on are used in the leaf only. */
     struct gpus gpus;
@@ -68,6 +76,24 @@ struct device_save {
 };
 
 /* --- the leaf --- */
+
+static void record_problem(struct error_packet *packet, int result, struct error *error)
+{
+    if (result < 0 && packet->result == 0)
+        error_pack(result, error, packet);
+    error_done(error);
+}
+
+static void open_finders(struct device_save *save)
+{
+    for (size_t i = 0; i < save->gpus.count; i++) {
+        struct error own = ERROR_INIT;
+
+        if (!save->finders[i].gpus)
+            record_problem(&save->problems->zeros,
+                           zeros_open(&save->gpus, i, &save->finders[i], &own), &own);
+    }
+}
 
 /* Maps an object, to copy it. */
 static int map_object(struct device_save *save, const struct device_objects *objects,
@@ -208,9 +234,11 @@ static void mix_gpus(struct device_save *save)
     save->object_count = count;
 }
 
-/* Finds pieces that are all zero. They are neither copied nor stored. */
+/* Finds pieces that are all zero. They are neither copied nor stored. An object that can't be
+ * searched is copied as a whole, and the sink omits its zeros. */
 static int find_zeros(struct device_save *save, struct error *error)
 {
+    struct error own = ERROR_INIT;
     struct pinned pinned;
     uint32_t *marks;
     size_t pieces = 0;
@@ -218,21 +246,22 @@ static int find_zeros(struct device_save *save, struct error *error)
 
     for (size_t i = 0; i < save->object_count; i++)
         pieces += save->sizes[i] / PIECE;
-    r = pinned_make_mapped(&save->gpus, pieces * sizeof *marks, &pinned, error);
+    r = pinned_make_mapped(&save->gpus, pieces * sizeof *marks, &pinned, &own);
+    record_problem(&save->problems->zeros, r, &own);
+    if (r < 0)
+        return 0;
     marks = (uint32_t *)(void *)pinned.memory;
-    if (r == 0)
-        memset(marks, 0, pieces * sizeof *marks);
-    for (size_t i = 0; i < save->gpus.count; i++) {
-        if (!save->finders[i].stream) /* it was not among the GPUs of device_save_prepare() */
-            zeros_open(&save->gpus, i, &save->finders[i]);
-    }
-    for (size_t i = 0; r == 0 && i < save->object_count; i++) {
+    memset(marks, 0, pieces * sizeof *marks);
+    open_finders(save); /* for GPUs that device_save_prepare() did not know */
+    for (size_t i = 0; i < save->object_count; i++) {
         struct device_piece *object = &save->objects[i];
         const struct zeros_finder *finder = &save->finders[object->gpu];
 
         if (finder->function && save->sizes[i] > 0) {
-            r = zeros_begin(finder, object->pointer, save->sizes[i], marks, error);
-            object->marks = marks;
+            int begun = zeros_begin(finder, object->pointer, save->sizes[i], marks, &own);
+
+            object->marks = begun == 0 ? marks : NULL;
+            record_problem(&save->problems->zeros, begun, &own);
         }
         marks += save->sizes[i] / PIECE;
     }
@@ -289,7 +318,6 @@ static int receive_processes(struct device_save *save, struct error *error)
  * save: map_object() requires those that have. But if none has room, nothing can be copied. */
 static int open_gpus(struct device_save *save, struct error *error)
 {
-    CLEANUP(error_done) struct error first = ERROR_INIT;
     int r = gpus_open(&save->gpus, error);
 
     save->buffer.gpus = &save->gpus;
@@ -299,13 +327,11 @@ static int open_gpus(struct device_save *save, struct error *error)
 
         if (gpu >= 0 && save->buffer_sizes)
             r = device_buffer_add(&save->buffer, (size_t)gpu, save->buffer_sizes[i], error);
-        else if (gpu < 0 && !first.code)
-            error_move(&first, &own);
+        record_problem(&save->problems->gpu, gpu, &own);
     }
     if (r < 0 || save->gpus.count > 0 || save->gpu_count == 0)
         return r;
-    error_move(error, &first);
-    return -ENOMEM;
+    return device_save_check_gpus(save, error);
 }
 
 static int save_memory(void *context, const struct progress *progress, struct error *error)
@@ -321,8 +347,7 @@ static int save_memory(void *context, const struct progress *progress, struct er
         r = pinned_make(&save->gpus, buffers * PIECE, &pinned, error);
     if (r < 0)
         return r;
-    for (size_t i = 0; i < save->gpus.count; i++)
-        zeros_open(&save->gpus, i, &save->finders[i]);
+    open_finders(save);
     /* Everything that takes long is done. The owner may stop the source now. */
     (void)ipc_send(save->far, "", 1, NULL, 0);
     r = receive_processes(save, error);
@@ -383,7 +408,8 @@ int device_save_prepare(struct bulk_writer *bulk, const struct device_save_optio
     save->room = options->room;
     save->threads = device_save_threads();
     save->shared_objects = helper_memory(sizeof *save->shared_objects);
-    if (!save->shared_objects)
+    save->problems = helper_memory(sizeof *save->problems);
+    if (!save->shared_objects || !save->problems)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for the GPU worker");
     for (; save->gpu_count < options->gpu_count && save->gpu_count < VAULT_GPUS; save->gpu_count++)
         save->gpu_uuids[save->gpu_count] = options->gpus[save->gpu_count];
@@ -427,6 +453,29 @@ static int await_leaf_message(struct device_save *save, const struct progress *p
 int device_save_await_ready(struct device_save *save, struct error *error)
 {
     return await_leaf_message(save, NULL, error);
+}
+
+static int unpack_problem(const struct error_packet *packet, struct error *error)
+{
+    return packet->result == 0 ? 0 : error_unpack(packet, error_packet_length(packet), error);
+}
+
+int device_save_check_gpus(const struct device_save *save, struct error *error)
+{
+    return unpack_problem(&save->problems->gpu, error);
+}
+
+void device_save_report_zeros(const struct device_save *save, struct reporter *reporter)
+{
+    CLEANUP(error_done) struct error problem = ERROR_INIT;
+    CLEANUP(free_ptr) char *note = NULL;
+
+    if (unpack_problem(&save->problems->zeros, &problem) == 0)
+        return;
+    note = text_format(
+        "the GPU can't search its memory for zeros, so all of it is read: %s [gpu-zeros-copied]",
+        problem.message);
+    reporter_note(reporter, note);
 }
 
 int device_save_await_read(struct device_save *save, const struct progress *progress,
@@ -523,5 +572,6 @@ void device_save_free(struct device_save *save)
     for (size_t i = 0; i < save->count; i++)
         device_objects_done(&save->processes[i].objects);
     helper_memory_free(save->shared_objects, sizeof *save->shared_objects);
+    helper_memory_free(save->problems, sizeof *save->problems);
     free(save);
 }

@@ -11,6 +11,7 @@
 #include <sys/types.h>
 
 #include "basic/cleanup.h"
+#include "basic/reporter.h"
 #include "copy/helper.h"
 #include "copy/progress.h"
 #include "cuda/driver-abi.h"
@@ -51,6 +52,10 @@ int device_save_prepare(struct bulk_writer *bulk, const struct device_save_optio
  * "gpu-buffer-room": the buffer does not fit. */
 int device_save_await_ready(struct device_save *save, struct error *error);
 
+/* For a leaf that is ready: fails if it can't work on one of several GPUs. The copy still succeeds
+ * if that GPU has no memory to copy. */
+int device_save_check_gpus(const struct device_save *save, struct error *error);
+
 /* Starts the copy. The memory was handed over, and no process writes to it. At most
  * DEVICE_SAVE_PROCESSES. */
 int device_save_begin(struct device_save *save, const struct device_source *sources, size_t count,
@@ -64,6 +69,10 @@ int device_save_await_read(struct device_save *save, const struct progress *prog
 /* Waits for the end of the copy, and registers the extents in `bulk`. */
 int device_save_finish(struct device_save *save, const struct progress *progress,
                        struct error *error);
+
+/* Adds a note if the search for zeros could not run. Call it after device_save_finish(), also if
+ * that has failed. */
+void device_save_report_zeros(const struct device_save *save, struct reporter *reporter);
 
 /* Describes the memory of a process for the manifest (gpumem/objects.h). NULL: the process is not
  * among the sources. */

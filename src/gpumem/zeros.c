@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gpumem/zeros.h"
 
+#include <dlfcn.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "basic/text.h"
+
 enum { THREADS = 512, VECTOR = 16 };
 
 /* The program, in PTX, which the driver translates for the GPU. Each piece has a block of threads.
@@ -76,19 +82,41 @@ static const char program[] =
 
 _Static_assert(ZEROS_PIECE / VECTOR % (4 * THREADS) == 0, "threads go through a piece evenly");
 
-void zeros_open(const struct gpus *gpus, size_t gpu, struct zeros_finder *ret_finder)
+/* The driver opens its compiler by name. If the driver itself was named by its path, that folder
+ * may be in no search path. The dynamic linker then finds the name only if it is loaded already. */
+static void load_compiler_beside_driver(void)
+{
+    const char *driver = getenv("STASIS_LIBCUDA"), *slash = driver ? strrchr(driver, '/') : NULL;
+    CLEANUP(free_ptr) char *path = NULL;
+
+    if (!slash)
+        return;
+    path = text_format("%.*s/libnvidia-ptxjitcompiler.so.1", (int)(slash - driver), driver);
+    (void)dlopen(path, RTLD_LAZY | RTLD_LOCAL);
+}
+
+int zeros_open(const struct gpus *gpus, size_t gpu, struct zeros_finder *finder,
+               struct error *error)
 {
     const struct gpu_functions *cuda = &gpus->functions;
+    stasis_cu_result result = cuda->ctx_set_current(gpus->list[gpu].context);
+    stasis_cu_function function;
     stasis_cu_module module;
 
-    *ret_finder = (struct zeros_finder){.gpus = gpus, .gpu = gpu};
-    if (cuda->ctx_set_current(gpus->list[gpu].context) != STASIS_CU_SUCCESS ||
-        cuda->stream_create(&ret_finder->stream, STASIS_CU_STREAM_NON_BLOCKING) !=
-            STASIS_CU_SUCCESS ||
-        cuda->module_load_data(&module, program) != STASIS_CU_SUCCESS ||
-        cuda->module_get_function(&ret_finder->function, module, "stasis_find_data") !=
-            STASIS_CU_SUCCESS)
-        ret_finder->function = NULL;
+    *finder = (struct zeros_finder){.gpus = gpus, .gpu = gpu};
+    if (result == STASIS_CU_SUCCESS)
+        result = cuda->stream_create(&finder->stream, STASIS_CU_STREAM_NON_BLOCKING);
+    if (result != STASIS_CU_SUCCESS)
+        return gpus_failed(gpus, "cuStreamCreate", result, error);
+    load_compiler_beside_driver();
+    result = cuda->module_load_data(&module, program);
+    if (result != STASIS_CU_SUCCESS)
+        return gpus_failed(gpus, "cuModuleLoadData", result, error);
+    result = cuda->module_get_function(&function, module, "stasis_find_data");
+    if (result != STASIS_CU_SUCCESS)
+        return gpus_failed(gpus, "cuModuleGetFunction", result, error);
+    finder->function = function;
+    return 0;
 }
 
 int zeros_begin(const struct zeros_finder *finder, stasis_cu_pointer memory, uint64_t size,

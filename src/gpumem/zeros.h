@@ -17,8 +17,9 @@ struct zeros_finder {
     stasis_cu_stream stream;
 };
 
-/* Loads the program. Makes the GPU's context the current one. */
-void zeros_open(const struct gpus *gpus, size_t gpu, struct zeros_finder *ret_finder);
+/* Loads the program. Makes the GPU's context the current one. Sets `finder` also on failure. */
+int zeros_open(const struct gpus *gpus, size_t gpu, struct zeros_finder *finder,
+               struct error *error);
 
 /* Starts the search. `marks`: one for each piece, zero before, in pinned memory. A mark becomes
  * non-zero if the piece has data. `size`: a multiple of ZEROS_PIECE. */

@@ -167,14 +167,15 @@ static uint64_t memory_left_in(const char *directory)
 
 /* The limits of all parent groups apply, too. Hierarchies without the memory controller have no
  * such files. */
-uint64_t cgroup_memory_left(void)
+uint64_t cgroup_memory_left(pid_t pid)
 {
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid);
     CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
     CLEANUP(free_ptr) char *text = NULL;
     uint64_t least = UINT64_MAX;
     char *cursor, *line;
 
-    if (file_read(AT_FDCWD, "/proc/self/cgroup", CGROUP_TEXT_MAXIMUM, &text, NULL) < 0 ||
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0 ||
         mount_table_read(getpid(), &mounts, NULL) < 0)
         return UINT64_MAX;
     cursor = text;

@@ -15,9 +15,9 @@ char *cgroup_find_directory(const struct mount_table *mounts, char *line);
  * kernel writes them. The caller frees the text. NULL: no control group limits them. */
 char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
 
-/* Returns how many bytes of memory this process and its children can get until a limit of their
+/* Returns how many bytes of memory a process and its children can get until a limit of their
  * control groups, or of a parent group, is reached. UINT64_MAX: there is no limit. */
-uint64_t cgroup_memory_left(void);
+uint64_t cgroup_memory_left(pid_t pid);
 
 /* Returns how many more processes and threads the control group of a process permits (pids.max).
  * Its parent groups don't count. UINT64_MAX: there is no limit. */

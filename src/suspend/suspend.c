@@ -2,13 +2,16 @@
 #include "suspend/suspend.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/fault.h"
+#include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "capture/gpu-worker.h"
 #include "capture/gpus.h"
 #include "gpumem/client.h"
 #include "gpumem/direct.h"
@@ -99,6 +102,24 @@ static int write_suspension_draft(const struct suspend *suspend, json_t *process
     return r;
 }
 
+static int await_suspend_worker(struct suspend *suspend, struct error *error)
+{
+    int r =
+        capture_await_gpu_worker(&suspend->gpus, &suspend->save, suspend->request->reporter, error);
+
+    if (r < 0 || suspend->save)
+        return r;
+    /* The driver keeps all memory, so there are no files. */
+    bulk_writer_free(STEAL_PTR(suspend->bulk));
+    close_fd(&suspend->files_fd);
+    r = directory_remove_all(AT_FDCWD, suspend->files);
+    if (r < 0)
+        return error_set(error, "system", r, "Can't remove %s", suspend->files);
+    free(STEAL_PTR(suspend->files));
+    suspend->bytes = 0;
+    return 0;
+}
+
 static int prepare_suspend(struct suspend *suspend, struct error *error)
 {
     const char *directory =
@@ -125,7 +146,7 @@ static int prepare_suspend(struct suspend *suspend, struct error *error)
      * before the workload is locked. */
     if (r == 0 && suspend->bytes > 0)
         r = device_save_prepare(suspend->bulk, &options, &suspend->save, error);
-    return r < 0 || !suspend->save ? r : device_save_await_ready(suspend->save, error);
+    return r < 0 || !suspend->save ? r : await_suspend_worker(suspend, error);
 }
 
 /* Each locked process has handed over a descriptor for its device memory. This process keeps a copy
@@ -163,6 +184,7 @@ static int finish_device_copy(struct suspend *suspend, struct error *error)
         return 0;
     phases_next(&suspend->phases, "device memory");
     r = device_save_finish(suspend->save, &progress, error);
+    device_save_report_zeros(suspend->save, suspend->request->reporter);
     if (r < 0 && error && error_is(error, "disk-full")) {
         error->code = "suspend-space";
         return error_wrap(error, r, "Can't write to %s", suspend->files);
@@ -187,7 +209,7 @@ static int save_gpu_state(struct suspend *suspend, struct error *error)
         r = cuda_group_quiesce(group, suspend->request->timeout_seconds * 1000, error);
     /* A process may have allocated its first device memory since its path was chosen. */
     if (r == 0)
-        r = capture_gpus_check_paths(group, error);
+        r = capture_gpus_check_paths(&suspend->gpus, error);
     if (r == 0)
         r = fault_point("suspend-locked", error);
     /* Unlike in a checkpoint, the threads keep running, and could map something at addresses that

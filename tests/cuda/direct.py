@@ -293,20 +293,22 @@ def test_gpu_without_room_for_a_context(setup):
     gpus = [f"gpu {GPU_A} 143771 0 Fake H200", f"gpu {GPU_B} 0 1 Fake H200"]
     setup.machine(*gpus)
     source = never_pauses(setup)
+    source.save("--leave-running")  # from now on the driver alone can't save it
     setup.machine(*gpus, *(f"use {gpu} {pid} 1" for pid in source.pids for gpu in (GPU_A, GPU_B)))
     source.save("--leave-running")
     source.verify_sums()
 
 
 def test_gpu_that_does_not_admit_the_worker(setup):
-    # The program learns nothing of it if it is to go on.
+    # The driver can't stand in for it, as the memory was away before. The program learns nothing of it.
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
     setup.machine(gpu)
     source = never_pauses(setup)
+    source.save("--leave-running")
     for result, code in ((2, "gpu-memory-worker"), (46, "cuda-gpu-busy")):
         setup.machine(gpu, f"use {GPU_A} {source.pid} 100", f"fail context {result}")
         done = source.call("checkpoint", source.name, "--leave-running", fault="capture-locked")
-        check(done.code == code, str(done))
+        check(done.code == code and "was saved before" in done.errors, str(done))
         done = source.call("checkpoint", source.name)
         check(done.code == code, str(done))
         done = source.call("suspend", source.name)

@@ -47,11 +47,11 @@ endif
 
 # Where the preload library is (src/gpumem/).
 if host_machine.cpu_family() == 'x86_64'
-foreach name : ['direct', 'direct-faults', 'unchanged']
+foreach name : ['direct', 'direct-faults', 'unchanged', 'worker']
   test('cuda-' + name, python, args: [harness, files(name + '.py')], protocol: 'tap', timeout: 900,
     priority: 30, suite: 'root',
     depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_driver_rules,
-              cuda_loaded, cuda_odd_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
+              cuda_loaded, cuda_odd_workload, cuda_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 endforeach
 
 test('cuda-ranks', python, args: [harness, files('ranks.py')], protocol: 'tap', timeout: 600,

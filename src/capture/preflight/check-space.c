@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
@@ -90,7 +91,7 @@ static void check_staging(struct inspection *inspection)
 static void check_rehearsal(struct inspection *inspection)
 {
     uint64_t available = memory_available(), needed;
-    uint64_t left = cgroup_memory_left(); /* the second copy counts against our own limit */
+    uint64_t left = cgroup_memory_left(getpid()); /* the second copy counts against our own limit */
     struct snapshot_size size;
 
     snapshot_size_estimate(inspection, &size);

@@ -43,6 +43,27 @@ static void gpu_line(struct fake_config *config, const char *line)
     }
 }
 
+struct fake_gpu *fake_gpu_named(struct fake_config *config, const char *text)
+{
+    struct stasis_cu_uuid uuid;
+
+    if (strncmp(text, "GPU-", 4) != 0 || !uuid_read(text, &uuid))
+        return NULL;
+    for (size_t i = 0; i < config->gpu_count; i++) {
+        if (memcmp(&config->gpus[i].uuid, &uuid, sizeof uuid) == 0)
+            return &config->gpus[i];
+    }
+    return NULL;
+}
+
+static void divided_line(struct fake_config *config, const char *line)
+{
+    struct fake_gpu *gpu = fake_gpu_named(config, line + strlen("divided "));
+
+    if (gpu)
+        gpu->divided = true;
+}
+
 static void use_line(struct fake_config *config, const char *line)
 {
     struct fake_use *use = &config->uses[config->use_count];
@@ -112,6 +133,10 @@ static void line_read(struct fake_config *config, const char *line)
         (void)sscanf(line, "build %31s", config->build);
     else if (strcmp(word, "card") == 0)
         (void)sscanf(line, "card %63s", config->card);
+    else if (strcmp(word, "compiler") == 0)
+        (void)sscanf(line, "compiler %63s", config->compiler);
+    else if (strcmp(word, "divided") == 0)
+        divided_line(config, line);
     else if (strcmp(word, "gpu") == 0)
         gpu_line(config, line);
     else if (strcmp(word, "use") == 0 || strcmp(word, "mps-use") == 0)

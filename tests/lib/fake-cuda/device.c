@@ -389,8 +389,8 @@ static void restore_thread_start(void)
         (void)usleep(100);
 }
 
-/* Those that CUDA_VISIBLE_DEVICES lists by their numbers, in its order. Without it, all. */
-static void devices_choose(const struct fake_config *config)
+/* Those that CUDA_VISIBLE_DEVICES lists by numbers or UUIDs, in its order. Without it, all. */
+static void devices_choose(struct fake_config *config)
 {
     const char *list = getenv("CUDA_VISIBLE_DEVICES");
     char *end;
@@ -401,13 +401,31 @@ static void devices_choose(const struct fake_config *config)
         return;
     }
     for (device_count = 0; device_count < FAKE_GPUS_MAX; list = end + 1) {
+        const struct fake_gpu *named = fake_gpu_named(config, list);
         unsigned long number = strtoul(list, &end, 10);
 
+        if (named) {
+            number = (unsigned long)(named - config->gpus);
+            end += strcspn(end, ",");
+        }
         if (end == list || number >= config->gpu_count)
             return;
         devices[device_count++] = config->gpus[number];
         if (*end != ',')
             return;
+    }
+}
+
+/* As NVIDIA's guide to MIG has it: the first instance, which has a UUID of its own, hides the rest.
+ */
+static void devices_prefer_instance(void)
+{
+    for (size_t i = 0; i < device_count; i++) {
+        if (!devices[i].divided)
+            continue;
+        devices[0] = devices[i];
+        devices[0].uuid.bytes[0] ^= 0xff;
+        device_count = 1;
     }
 }
 
@@ -426,6 +444,7 @@ stasis_cu_result cuInit(unsigned flags)
     (void)pthread_mutex_lock(&mutex);
     if (!initialized && card_open()) {
         devices_choose(&config);
+        devices_prefer_instance();
         fake_cuda_mailbox.pid = getpid();
         (void)pthread_atfork(NULL, NULL, forked_child);
         restore_thread_start();

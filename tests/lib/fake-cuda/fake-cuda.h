@@ -20,7 +20,7 @@
  *                                     answer so; context: when one is made;
  *                                     with "failed" the process is left in the state failed; and
  *                                     alloc, reserve, create, map, access, export, import of
- *                                     device memory;
+ *                                     device memory; search: the launch of that for zeros;
  *                                     shareable: create, if it is for export;
  *                                     blocking-event: cuEventCreate, as the GPU worker calls it
  *     fail-pid PID CALL RESULT [failed]  only for that process
@@ -28,6 +28,9 @@
  *     crash CALL                      the caller gets SIGSEGV
  *     busy                            submitted work never ends: no process can be locked
  *     inner-tid                       the restore thread's id is told as its process sees it
+ *     divided UUID                    this GPU, named before, is in MIG mode: a process that may see
+ *                                     it gets one instance of it, and no whole GPU
+ *     compiler NAME                   PTX needs the library of this name
  *     mig | persistence | compute-mode N    for the management library
  *
  * cuda-api.h has the functions that programs call, tests/cuda/rules-*.c what they keep to.
@@ -53,6 +56,7 @@ struct fake_gpu {
     uint64_t memory;
     int minor;
     char name[96];
+    bool divided;
 };
 
 struct fake_use {
@@ -72,7 +76,7 @@ struct fake_rule {
 
 struct fake_config {
     int driver_version;
-    char build[32], card[64];
+    char build[32], card[64], compiler[64];
     size_t gpu_count;
     struct fake_gpu gpus[FAKE_GPUS_MAX];
     size_t use_count;
@@ -86,6 +90,8 @@ struct fake_config {
 };
 
 void fake_config_read(struct fake_config *config);
+/* The GPU whose UUID a text begins with; NULL: none. */
+struct fake_gpu *fake_gpu_named(struct fake_config *config, const char *text);
 bool fake_gpus_apart(const struct fake_config *config, const struct stasis_cu_uuid *a,
                      const struct stasis_cu_uuid *b);
 

@@ -3,6 +3,7 @@
  * Kernels. A module is PTX text, of which only the names of the entries count: what they do is
  * written here, as tests/cuda/kernels.h describes it.
  */
+#include <dlfcn.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -160,6 +161,15 @@ static int kernel_run(struct fake_operation *operation, int device)
 
 /* --- the interface --- */
 
+/* The real driver opens its compiler by name, when it first gets PTX. */
+static bool has_compiler(void)
+{
+    struct fake_config config;
+
+    fake_config_read(&config);
+    return !config.compiler[0] || dlopen(config.compiler, RTLD_LAZY);
+}
+
 int cuModuleLoadData(void **ret_module, const void *image)
 {
     int device, result = fake_context_begin(&device);
@@ -169,6 +179,8 @@ int cuModuleLoadData(void **ret_module, const void *image)
         result = STASIS_CU_ERROR_INVALID_VALUE;
     if (result == STASIS_CU_SUCCESS && !strstr(image, ".version"))
         result = CU_INVALID_IMAGE;
+    if (result == STASIS_CU_SUCCESS && !has_compiler())
+        result = CU_COMPILER_NOT_FOUND;
     if (result != STASIS_CU_SUCCESS)
         return fake_call_end(result);
     module = malloc(sizeof *module);
@@ -284,6 +296,8 @@ int cuLaunchKernel(void *function, unsigned grid_x, unsigned grid_y, unsigned gr
     (void)shared_memory;
     if (result == STASIS_CU_SUCCESS && !kernel)
         result = STASIS_CU_ERROR_INVALID_HANDLE;
+    if (result == STASIS_CU_SUCCESS && strcmp(kernel->name, "stasis_find_data") == 0)
+        result = fake_rules_obey("search", getpid(), NULL);
     if (result == STASIS_CU_SUCCESS &&
         (threads == 0 || block_x > 1024 || grid_y != 1 || grid_z != 1 || block_y != 1 ||
          block_z != 1 || !parameters || extra))

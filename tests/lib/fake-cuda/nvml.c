@@ -157,8 +157,7 @@ nvmlDeviceGetMPSComputeRunningProcesses_v3(stasis_nvml_device device, unsigned *
 stasis_nvml_result nvmlDeviceGetMigMode(stasis_nvml_device device, unsigned *current,
                                         unsigned *pending)
 {
-    (void)device;
-    *current = *pending = (unsigned)config.mig;
+    *current = *pending = config.mig || ((struct fake_gpu *)device)->divided;
     return STASIS_NVML_SUCCESS;
 }
 

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "capture/gpu-worker.h"
+
+#include <stdlib.h>
+
+#include "basic/cleanup.h"
+#include "basic/text.h"
+#include "gpumem/direct.h"
+#include "gpumem/unmovable.h"
+#include "proc/cgroups.h"
+#include "proc/maps.h"
+
+static bool is_on_direct_path(const struct cuda_process *process)
+{
+    return text_equal(device_path_at(process->path)->name, DEVICE_PATH_DIRECT);
+}
+
+bool capture_can_stage(pid_t pid, const struct gpumem_reply *reply)
+{
+    return reply->foreign == 0 && reply->unmovable == 0 && !gpumem_has_imported(pid);
+}
+
+/* Returns why the path "staged" would harm the processes, or NULL. The caller frees the text. */
+static char *find_staging_obstacle(const struct capture_gpus *gpus)
+{
+    CLEANUP(free_ptr) char *needed_text = NULL, *available_text = NULL;
+    uint64_t needed = 0, available = memory_available();
+
+    for (size_t i = 0; i < gpus->group.count; i++) {
+        pid_t pid = gpus->group.processes[i].pid;
+        struct gpumem_reply reply;
+        uint64_t left;
+
+        if (!is_on_direct_path(&gpus->group.processes[i]))
+            continue;
+        reply = shared_memory_of(pid);
+        if (!capture_can_stage(pid, &reply))
+            return text_format("process %d shares GPU memory, or was saved before", (int)pid);
+        needed += reply.bytes;
+        /* The copy is memory of the process. Beyond its limit, the kernel would kill it. */
+        left = cgroup_memory_left(pid);
+        available = left < available ? left : available;
+    }
+    needed = gpus->memory > needed ? gpus->memory : needed;
+    if (needed <= available)
+        return NULL;
+    needed_text = text_bytes(needed);
+    available_text = text_bytes(available);
+    return text_format("that needs %s of host memory, and the workload can get %s", needed_text,
+                       available_text);
+}
+
+static void use_staged_path(struct capture_gpus *gpus)
+{
+    json_t *described = json_object_get(gpus->description, "processes");
+    unsigned staged = (unsigned)device_path_find(device_path_staged.name, NULL);
+
+    for (size_t i = 0; i < gpus->group.count; i++) {
+        if (is_on_direct_path(&gpus->group.processes[i]))
+            gpus->group.processes[i].path = staged;
+    }
+    for (size_t i = 0; i < json_array_size(described); i++) {
+        json_t *process = json_array_get(described, i);
+
+        if (text_equal(json_string_value(json_object_get(process, "memory_path")),
+                       DEVICE_PATH_DIRECT))
+            (void)json_object_set_new(process, "memory_path", json_string(device_path_staged.name));
+    }
+    gpus->without_worker = true;
+}
+
+int capture_await_gpu_worker(struct capture_gpus *gpus, struct device_save **save,
+                             struct reporter *reporter, struct error *error)
+{
+    /* Not a driver that hangs, crashes or can't start: it would not return the memory either. */
+    static const char *const only_of_worker[] = {"cuda-failed",       "cuda-gpu-busy",
+                                                 "cuda-gpu-missing",  "cuda-out-of-memory",
+                                                 "gpu-memory-worker", NULL};
+    CLEANUP(error_done) struct error cause = ERROR_INIT;
+    CLEANUP(free_ptr) char *obstacle = NULL, *note = NULL;
+    int r = device_save_await_ready(*save, &cause);
+
+    if (r == 0 && device_save_check_gpus(*save, &cause) == 0)
+        return 0;
+    if (!error_is_one_of(&cause, only_of_worker)) {
+        error_move(r < 0 ? error : NULL, &cause);
+        return r;
+    }
+    obstacle = find_staging_obstacle(gpus);
+    if (obstacle && r < 0)
+        return error_set(error, cause.code, 0, "%s. The driver can't copy the memory instead: %s",
+                         cause.message, obstacle);
+    if (obstacle)
+        return 0; /* perhaps that GPU has nothing to copy */
+    device_save_free(STEAL_PTR(*save));
+    use_staged_path(gpus);
+    note = text_format("the driver copies GPU memory through host memory, which takes longer: %s "
+                       "[gpu-memory-staged]",
+                       cause.message);
+    reporter_note(reporter, note);
+    return 0;
+}
