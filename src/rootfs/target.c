@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/fsuid.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -429,6 +430,48 @@ int rootfs_target_add_file(struct rootfs_target *target, const struct rootfs_ent
         !rootfs_entry_replaces_file(target, entry, target->creator))
         return overwrite_file(target, &location, entry, reader, error);
     return make_new_file(target, &location, entry, reader, error);
+}
+
+int file_contents_copy(const struct file_contents *contents, off_t size, int to, off_t offset)
+{
+    off_t end = contents->offset + size, shift = offset - contents->offset;
+    char piece[64 << 10];
+
+    for (off_t at = contents->offset; at < end;) {
+        ssize_t n;
+        int r;
+
+        at = lseek(contents->fd, at, SEEK_DATA);
+        if (at < 0 && errno != ENXIO)
+            return -errno;
+        if (at < 0 || at >= end) /* the rest is a hole */
+            break;
+        n = pread(contents->fd, piece, (size_t)MIN(end - at, (off_t)sizeof piece), at);
+        r = n < 0 ? -errno : n == 0 ? -ENODATA : write_data_at(to, piece, (size_t)n, at + shift);
+        if (r < 0)
+            return r;
+        at += n;
+    }
+    return ftruncate(to, offset + size) < 0 ? -errno : 0;
+}
+
+int rootfs_target_copy_file(struct rootfs_target *target, const struct rootfs_entry *entry,
+                            const struct file_contents *contents, struct error *error)
+{
+    CLEANUP(close_fd) int fd = -1;
+    struct location location;
+    int r = find_location(target, entry, &location, error);
+
+    if (r == 0)
+        r = begin_object(target, &location, entry, error);
+    if (r < 0)
+        return r;
+    fd = open_new_file(target, &location, entry);
+    r = fd < 0 ? -errno : file_contents_copy(contents, entry->size, fd, 0);
+    if (r == 0)
+        return finish_object(target, &location, fd, entry, error);
+    (void)remove_temporary(target, location.staging);
+    return rootfs_apply_error(error, r, entry->path);
 }
 
 static int make_node(const struct rootfs_target *target, const struct location *location,

@@ -68,6 +68,20 @@ int rootfs_target_apply_whiteout(struct rootfs_target *target, const struct root
 int rootfs_target_add_mount_point(struct rootfs_target *target, const struct rootfs_entry *entry,
                                   struct error *error);
 
+/* Contents of a regular file, in an open file from an offset on. */
+struct file_contents {
+    int fd;
+    off_t offset;
+};
+
+/* Copies `size` bytes to `offset` in the file `to`, which ends before that. Holes stay holes.
+ * Returns 0 or a negative errno. */
+int file_contents_copy(const struct file_contents *contents, off_t size, int to, off_t offset);
+
+/* Like rootfs_target_add_file(), with contents that are not in an archive. */
+int rootfs_target_copy_file(struct rootfs_target *target, const struct rootfs_entry *entry,
+                            const struct file_contents *contents, struct error *error);
+
 /* Sets the modification time of a directory, once nothing more is made in it. A directory that is
  * gone is no error. */
 int rootfs_target_set_directory_time(struct rootfs_target *target, const char *path,

@@ -18,7 +18,6 @@
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "restore/container/target.h"
-#include "restore/files.h"
 #include "rootfs/rootfs.h"
 
 bool target_may_make_devices(const struct container_restore *restore)
@@ -27,7 +26,7 @@ bool target_may_make_devices(const struct container_restore *restore)
            credentials_have(&restore->authority.credentials, CAP_MKNOD);
 }
 
-static struct rootfs_apply_options make_apply_options(const struct container_restore *restore)
+struct rootfs_apply_options target_apply_options(const struct container_restore *restore)
 {
     return (struct rootfs_apply_options){.ids = restore->target.ids,
                                          .devices = target_may_make_devices(restore),
@@ -59,7 +58,7 @@ static void report_skipped_files(const struct container_restore *restore, const 
 int target_apply_rootfs(const struct container_restore *restore, struct error *error)
 {
     const json_t *rootfs = json_object_get(restore->common.plan.container, "rootfs");
-    const struct rootfs_apply_options options = make_apply_options(restore);
+    const struct rootfs_apply_options options = target_apply_options(restore);
     struct rootfs_summary summary;
     CLEANUP(close_fd) int archive = -1;
     int r = fault_point("restore-rootfs", error);
@@ -73,13 +72,6 @@ int target_apply_rootfs(const struct container_restore *restore, struct error *e
     if (r == 0)
         report_skipped_files(restore, "", &summary);
     return r;
-}
-
-int target_restore_missing_files(struct container_restore *restore, struct error *error)
-{
-    const struct rootfs_apply_options options = make_apply_options(restore);
-
-    return restore_missing_files(&restore->common, restore->target.root, &options, error);
 }
 
 /* Copies the options that limit a tmpfs. Its other properties come from the archive. */
@@ -206,7 +198,7 @@ static int copy_own_tmpfs(const struct container_restore *restore, const struct 
 static int fill_tmpfs(const struct container_restore *restore, const json_t *entry, int mount,
                       struct error *error)
 {
-    const struct rootfs_apply_options options = make_apply_options(restore);
+    const struct rootfs_apply_options options = target_apply_options(restore);
     const struct mount *own = find_own_tmpfs(restore, entry);
     CLEANUP(close_fd)
     int archive = open_archive(restore, json_member_text(entry, "archive"), error);

@@ -6,6 +6,8 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -45,35 +47,43 @@ static int create_marker_parents(int root, const char *path)
     return directory;
 }
 
-/* Removes an old file, which may be a symbolic link out of the target. */
-static int remove_old_marker(int directory, const char *name, const char *path, struct error *error)
+/* Renames an old file, which may be a symbolic link out of the target. */
+static int move_old_marker(struct target_marker *marker, const char *name)
 {
-    if (unlinkat(directory, name, 0) == 0 || errno == ENOENT)
-        return 0;
-    return error_set(error, "marker", errno, "The target's user can't replace %s in the target",
-                     path);
+    CLEANUP(free_ptr) char *old = file_temporary_name(".stasis-marker");
+    struct stat st;
+
+    if (fstatat(marker->directory, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+        return errno == ENOENT ? 0 : -errno;
+    if (S_ISDIR(st.st_mode))
+        return -EISDIR;
+    if (renameat(marker->directory, name, marker->directory, old) < 0)
+        return errno == ENOENT ? 0 : -errno;
+    marker->old = STEAL_PTR(old);
+    return 0;
 }
 
 static int write_marker(struct target_marker *marker, int root, const char *path,
                         struct error *error)
 {
-    CLEANUP(close_fd) int directory = create_marker_parents(root, path);
     CLEANUP(close_fd) int file = -1;
     const char *name = strrchr(path, '/');
+    int directory = marker->directory = create_marker_parents(root, path);
     struct stat st;
     int r = directory < 0 ? directory : !name || !name[1] ? -EISDIR : 0;
 
     if (r == 0) {
-        r = remove_old_marker(directory, name + 1, path, error);
+        r = move_old_marker(marker, name + 1);
         if (r < 0)
-            return r;
+            return error_set(error, "marker", r, "The target's user can't replace %s in the target",
+                             path);
         file = openat(directory, name + 1, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
         r = file < 0 || fstat(file, &st) < 0 ? -errno : 0;
     }
     if (r == 0) {
         /* Recorded before the write, so that the file is also removed if that fails. */
-        *marker = (struct target_marker){
-            .directory = steal_fd(&directory), .device = st.st_dev, .inode = st.st_ino};
+        marker->device = st.st_dev;
+        marker->inode = st.st_ino;
         r = file_write_all(file, content, strlen(content));
     }
     return r == 0 ? 0
@@ -136,16 +146,35 @@ void target_check_marker(const struct container_restore *restore, pid_t pid)
     reporter_note(restore->common.options->reporter, note);
 }
 
+static void marker_done(struct target_marker *marker)
+{
+    close_fd(&marker->directory);
+    free(STEAL_PTR(marker->old));
+}
+
 void target_remove_marker(struct container_restore *restore)
 {
-    const struct target_marker *marker = &restore->marker;
-    const char *name = marker->directory < 0 ? NULL : strrchr(restore->request->marker, '/') + 1;
+    struct target_marker *marker = &restore->marker;
+    const char *slash = marker->directory < 0 ? NULL : strrchr(restore->request->marker, '/');
     CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
     struct stat st;
 
-    if (name && become_marker_user(restore, &impersonation) == 0 &&
-        fstatat(marker->directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-        st.st_dev == marker->device && st.st_ino == marker->inode)
-        (void)unlinkat(marker->directory, name, 0);
-    close_fd(&restore->marker.directory);
+    if (slash && become_marker_user(restore, &impersonation) == 0) {
+        if (fstatat(marker->directory, slash + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+            st.st_dev == marker->device && st.st_ino == marker->inode)
+            (void)unlinkat(marker->directory, slash + 1, 0);
+        if (marker->old)
+            (void)renameat(marker->directory, marker->old, marker->directory, slash + 1);
+    }
+    marker_done(marker);
+}
+
+void target_keep_marker(struct container_restore *restore)
+{
+    struct target_marker *marker = &restore->marker;
+    CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
+
+    if (marker->old && become_marker_user(restore, &impersonation) == 0)
+        (void)unlinkat(marker->directory, marker->old, 0);
+    marker_done(marker);
 }

@@ -231,20 +231,6 @@ static int check_snapshot(struct container_restore *restore, struct error *error
     return r < 0 ? r : fault_point("restore-check", error);
 }
 
-/* Removes the names that CRIU gave to deleted files, in case it was killed before it could do that.
- * No other restore uses these names (criu_images_rename_deleted()). */
-static void remove_ghosts(const struct container_restore *restore)
-{
-    char **names = NULL;
-
-    if (restore->common.images < 0 ||
-        criu_images_ghost_names(restore->common.images, &names, NULL) < 0)
-        return;
-    for (char **name = names; *name; name++)
-        container_unlink(restore->target.root, *name);
-    criu_names_free(names);
-}
-
 /* Gives a pipe to the target's user, because CRIU opens it again as that user. Not all runtimes do
  * this in a user namespace. */
 static void change_owner_of_pipe(const struct container_restore *restore, int fd)
@@ -311,11 +297,9 @@ static int start_helper(struct container_restore *restore, struct criu_session *
     if (r < 0)
         return r;
     /* The mount namespace of the restored processes exists now, and none of them runs yet. */
-    if (restore->request->marker) {
-        r = target_write_marker(restore, restore->request->marker, error);
-        if (r < 0)
-            return r;
-    }
+    r = target_guard_follow_helper(restore, error);
+    if (r < 0)
+        return r;
     session.watch = restore->helper.output;
     return criu_session_open(restore->criu_receiver, &session, ret_session, error);
 }
@@ -471,14 +455,19 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
 /* Makes the first changes to the target. */
 static int restore_files(struct container_restore *restore, struct error *error)
 {
-    int r = target_make_mounts(restore, &restore->mounts, error);
+    int r = target_guard_start(restore, error);
 
+    /* These mounts are attached nowhere, so the guard can record the target meanwhile. */
+    if (r == 0)
+        r = target_make_mounts(restore, &restore->mounts, error);
+    if (r == 0)
+        r = target_guard_begin(restore, error);
     if (r == 0)
         r = target_make_identity(restore, &restore->mounts, error);
     if (r == 0)
         r = target_apply_rootfs(restore, error);
     if (r == 0)
-        r = target_restore_missing_files(restore, error);
+        r = target_guard_create_missing_files(restore, error);
     bulk_free(STEAL_PTR(restore->bulk));
     restore->directories = remap_missing_directories(restore->common.images, restore->target.root);
     /* Changed files of the image are new ones, which have no locks. */
@@ -557,12 +546,17 @@ static int restore_steps(struct container_restore *restore, struct error *error)
 /* Undoes a failed restore. The helper does this itself, but may be the process that was killed. */
 static void undo_restore(struct container_restore *restore)
 {
-    target_remove_marker(restore);
+    CLEANUP(error_done) struct error problem = ERROR_INIT;
+    CLEANUP(free_ptr) char *note = NULL;
+
     target_helper_undo(&restore->helper);
     if (restore->first > 0 && container_is_first(restore->first))
         (void)kill(restore->first, SIGKILL);
-    remove_ghosts(restore);
-    restore_remove_files(&restore->common, restore->target.root);
+    if (target_guard_finish(restore, false, &problem) == 0)
+        return;
+    note = text_format("files of the snapshot remain in the target: %s [target-dirty]",
+                       problem.message);
+    reporter_note(restore->common.options->reporter, note);
 }
 
 static void container_restore_done(struct container_restore *restore)
@@ -575,7 +569,7 @@ static void container_restore_done(struct container_restore *restore)
     container_view_done(&restore->target);
     authority_done(&restore->authority);
     close_fd(&restore->user_namespace);
-    close_fd(&restore->marker.directory);
+    criu_names_free(restore->directories);
     close_fd(&restore->criu_receiver);
     close_fd(&restore->criu_sender);
     restore_done(&restore->common);
@@ -594,6 +588,7 @@ int container_restore_run(const struct container_restore_request *request,
                                         .port_keeper = LEAF_INIT,
                                         .stopper = LEAF_INIT,
                                         .launcher = LEAF_INIT,
+                                        .guard = LEAF_INIT,
                                         .helper = TARGET_HELPER_INIT,
                                         .marker = {.directory = -1},
                                         .criu_receiver = -1,
@@ -611,8 +606,9 @@ int container_restore_run(const struct container_restore_request *request,
     restore_explain_failure(&restore.common, &failure);
     if (r < 0 || request->rehearsal)
         undo_restore(&restore);
+    else
+        (void)target_guard_finish(&restore, true, NULL);
     group_leave(STEAL_PTR(restore.common.group), &failure);
-    remap_remove_directories(restore.directories, restore.target.root);
     if (request->rehearsal) { /* the capture has the log (options.criu_log) and reports the error */
         restore_remove_logs(&restore.common);
         error_move(error, &failure);

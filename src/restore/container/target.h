@@ -4,6 +4,7 @@
 #pragma once
 
 #include "basic/leaf.h"
+#include "basic/name-list.h"
 #include "container/view.h"
 #include "proc/tree.h"
 #include "protocol/nsrestore.h"
@@ -41,6 +42,7 @@ struct target_marker {
     int directory; /* open directory of the file; -1: not written */
     dev_t device;
     ino_t inode;
+    char *old; /* temporary name of the file that it replaces, or NULL */
 };
 
 struct container_restore {
@@ -53,6 +55,8 @@ struct container_restore {
     struct leaf port_keeper;    /* process that keeps the ports that the restore needs */
     struct leaf stopper;        /* process that keeps the target's processes stopped */
     struct leaf launcher;       /* process that becomes the helper */
+    struct leaf guard;          /* process that undoes the changes to files */
+    bool guarded;               /* it is ready, and files may have been changed */
     struct bulk *bulk;          /* contents of large files, while files are written */
     struct target_mounts mounts;
     char **directories; /* those that CRIU will leave behind (extra/remap.h) */
@@ -128,8 +132,43 @@ int target_apply_rootfs(const struct container_restore *restore, struct error *e
 /* Returns whether the target may create device nodes. */
 bool target_may_make_devices(const struct container_restore *restore);
 
-/* Creates missing files that the processes had open. */
-int target_restore_missing_files(struct container_restore *restore, struct error *error);
+/* Returns the options with which files of the snapshot are written to the target. */
+struct rootfs_apply_options target_apply_options(const struct container_restore *restore);
+
+/* The guard undoes the changes to the target's files unless the restore succeeds (guard.c). These
+ * functions are called in this order; the last one also after any failure.
+ *
+ * The first one starts the guard, once the target's processes are stopped. The second one waits
+ * until it has recorded the target: from then on, files may be changed. Errors: "snapshot-read",
+ * and those of rootfs_apply(). */
+int target_guard_start(struct container_restore *restore, struct error *error);
+int target_guard_begin(struct container_restore *restore, struct error *error);
+
+/* Creates missing files that the processes had open. Errors: those of kept_files_restore(). */
+int target_guard_create_missing_files(const struct container_restore *restore, struct error *error);
+
+/* Call it when the helper has started, before CRIU gets its request. Writes the marker. */
+int target_guard_follow_helper(const struct container_restore *restore, struct error *error);
+
+/* Keeps the changes, or undoes them when no restored process is left, and ends the guard. An error
+ * means that some of them could not be undone. */
+int target_guard_finish(struct container_restore *restore, bool keep, struct error *error);
+
+/* Names that did not exist in the target, and that the restore may create (leftovers.c). */
+struct target_leftovers {
+    struct name_list directories; /* children before their parents */
+    struct name_list sockets;
+    char **ghosts, **ghost_directories; /* see extra/remap.h */
+};
+
+/* The first function is called before any change, the second one after the files are restored. */
+void target_leftovers_add_directories(struct target_leftovers *leftovers,
+                                      const struct container_restore *restore);
+void target_leftovers_add_images(struct target_leftovers *leftovers,
+                                 const struct container_restore *restore);
+void target_leftovers_remove(struct target_leftovers *leftovers,
+                             const struct container_restore *restore);
+void target_leftovers_done(struct target_leftovers *leftovers);
 
 /* Creates the tmpfs mounts of the snapshot, with their contents. The caller frees them with
  * target_mounts_done(). */
@@ -193,5 +232,7 @@ int target_write_marker(struct container_restore *restore, const char *path, str
  * environment in memory. */
 void target_check_marker(const struct container_restore *restore, pid_t pid);
 
-/* Removes the marker file after a failed restore, if it was written. */
+/* After a failed restore, removes the marker file and brings the old one back. After a successful
+ * one, removes the old one. Both do nothing if no marker was written. */
 void target_remove_marker(struct container_restore *restore);
+void target_keep_marker(struct container_restore *restore);
