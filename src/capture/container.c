@@ -29,10 +29,21 @@
 
 enum { PROBE_TIMEOUT_MSEC = 3000, SIZE_TIMEOUT_USEC = 200000 };
 
+/* The process that has started the container has the mounts of the runtime. */
+static void resolve_upper(struct capture_container *container, pid_t first)
+{
+    CLEANUP(mount_table_done) struct mount_table table = MOUNT_TABLE_INIT;
+    pid_t starter = 0;
+
+    if (*container->overlay.upper != '/' && container_find_starter(first, &starter, NULL) == 0 &&
+        mount_table_read(starter > 0 ? starter : getpid(), &table, NULL) == 0)
+        overlay_resolve_upper(&container->overlay, &table);
+}
+
 /* Opens the upper layer of the container's overlay, which has its changed files. An error is
  * reported before anything is frozen. */
 static int find_upper(const struct capture_request *request, struct capture_container *container,
-                      struct error *error)
+                      pid_t first, struct error *error)
 {
     static const char *const prefixes[] = {"/", "/proc/1/root"};
     CLEANUP(error_done) struct error failure = ERROR_INIT;
@@ -44,6 +55,7 @@ static int find_upper(const struct capture_request *request, struct capture_cont
     r = overlay_find(&container->view.mounts, &container->overlay, error);
     if (r < 0)
         return r;
+    resolve_upper(container, first);
     /* The path of the upper layer is valid in the mount namespace of the container runtime: ours,
      * or that of the machine's first process. */
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
@@ -143,9 +155,11 @@ int capture_container_find(const struct capture_request *request, struct capture
         r = check_mount_names(&source->container->view, error);
     if (r == 0)
         r = check_tmpfs_count(&source->container->view, error);
-    if (r == 0)
-        (void)find_upper(request, source->container, &source->container->no_upper);
-    return r;
+    if (r < 0)
+        return r;
+    container_setup_read(first, &source->container->setup);
+    (void)find_upper(request, source->container, first, &source->container->no_upper);
+    return 0;
 }
 
 static uint64_t sum_changed_files(int upper)
@@ -321,12 +335,36 @@ static int add_required_path(json_t *required, const char *path)
     return r;
 }
 
+/* Runtimes also mount single files, such as /etc/hosts and the libraries of a driver. */
+static bool is_directory(const struct container_view *view, const struct mount *mount)
+{
+    struct stat st;
+
+    return fstatat(view->root, mount->point + 1, &st, AT_NO_AUTOMOUNT) == 0 && S_ISDIR(st.st_mode);
+}
+
+/* A target may lack a tmpfs or a volume. The processes then need at least its directory. */
+static int require_mount_points(const struct container_view *view, json_t *required)
+{
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < view->mounts.count; i++) {
+        const struct mount *mount = &view->mounts.mounts[i];
+
+        if ((view->roles[i] == MOUNT_MEMORY || view->roles[i] == MOUNT_VOLUME) &&
+            is_directory(view, mount))
+            r = add_required_path(required, mount->point + 1);
+    }
+    return r;
+}
+
 /* Finds what CRIU will open in the root file system of a restored container. It makes sockets
  * itself, and deleted files, which have no name any more. */
 static int find_required_paths(const struct capture *capture, const struct criu_file *files,
                                size_t count, json_t *required)
 {
-    int root = capture->source.container->view.root, r = 0;
+    int root = capture->source.container->view.root;
+    int r = require_mount_points(&capture->source.container->view, required);
 
     for (size_t i = 0; r == 0 && i < count; i++) {
         const char *name = files[i].name;
@@ -349,6 +387,7 @@ static int save_changed_files(struct capture *capture, const json_t *required,
         .user_attributes = container->overlay.user_attributes,
         .indexed = container->overlay.indexed,
         .exclusions = capture->request->exclusions,
+        .setup = container->setup.period,
         .required = required,
         .ids = container->view.ids,
         .large = large,
@@ -357,9 +396,12 @@ static int save_changed_files(struct capture *capture, const json_t *required,
     CLEANUP(close_fd) int archive = create_archive(capture, ROOTFS_ARCHIVE, error);
     int r = archive < 0 ? archive : rootfs_save(&source, archive, &summary, error);
 
-    if (r == 0)
-        capture->extra_state.rootfs = summary_json(ROOTFS_ARCHIVE, &summary);
-    return r;
+    if (r < 0)
+        return r;
+    capture->extra_state.rootfs = summary_json(ROOTFS_ARCHIVE, &summary);
+    (void)json_object_set_new(capture->extra_state.rootfs, "without_runtime",
+                              json_boolean(source.setup.end > 0));
+    return 0;
 }
 
 static int save_rootfs(struct capture *capture, const struct criu_file *files, size_t count,
@@ -480,14 +522,11 @@ void capture_container_find_used_mounts(struct capture_container *container,
         if (mount)
             container->used[mount - mounts->mounts] = true;
     }
-}
-
-/* Runtimes also mount single files, such as /etc/hosts and the libraries of a driver. */
-static bool is_directory(const struct container_view *view, const struct mount *mount)
-{
-    struct stat st;
-
-    return fstatat(view->root, mount->point + 1, &st, AT_NO_AUTOMOUNT) == 0 && S_ISDIR(st.st_mode);
+    for (size_t i = 0; i < mounts->count; i++) {
+        if (container->view.roles[i] == MOUNT_MEMORY && !container->used[i] &&
+            container_setup_has_tmpfs(&container->setup, &container->view, &mounts->mounts[i]))
+            container->view.roles[i] = MOUNT_HOOK;
+    }
 }
 
 /* Describes a volume. Without it, processes can't be restored that have files open there or use its

@@ -42,6 +42,7 @@ void capture_container_remove_links(int images, int root);
 json_t *capture_container_describe(const struct capture *capture);
 
 /* Finds the mounts on which the processes have files open or mapped, run a program or have their
- * current directory. `files`: from criu_images_files(). */
+ * current directory. An unused tmpfs of a hook gets the role MOUNT_HOOK. `files`: from
+ * criu_images_files(). */
 void capture_container_find_used_mounts(struct capture_container *container,
                                         const struct criu_file *files, size_t count);

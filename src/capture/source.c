@@ -311,6 +311,7 @@ void capture_source_done(struct capture_source *source)
     if (source->container) {
         container_view_done(&source->container->view);
         overlay_done(&source->container->overlay);
+        container_setup_done(&source->container->setup);
         close_fd(&source->container->upper);
         error_done(&source->container->no_upper);
         free(source->container->used);

@@ -5,6 +5,7 @@
 
 #include "capture/capture.h"
 #include "capture/connections.h"
+#include "container/setup.h"
 #include "container/view.h"
 #include "proc/tree.h"
 #include "records/workloads.h"
@@ -12,6 +13,7 @@
 
 struct capture_container {
     struct container_view view;
+    struct container_setup setup;
     struct overlay overlay; /* overlay that is mounted at "/" */
     int upper;              /* open directory with its changed files; -1: they are not saved */
     struct error no_upper;  /* why they can't be saved; preflight reports it */

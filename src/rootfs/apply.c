@@ -94,6 +94,13 @@ static int apply_directory(struct apply *apply, const struct rootfs_entry *entry
     return r < 0 ? rootfs_apply_error(error, r, entry->path) : 0;
 }
 
+/* Archives of earlier versions have the mount points of single files. If the target has no mount
+ * there, an empty file would take the place of a library. */
+static bool is_needless_mount_point(const struct apply *apply, const struct rootfs_entry *entry)
+{
+    return entry->kind == ENTRY_MOUNT_POINT && !S_ISDIR(entry->mode) && !apply->contents.is_tree;
+}
+
 static int apply_entry(struct apply *apply, const struct rootfs_entry *entry, struct error *error)
 {
     switch (entry->kind) {
@@ -109,6 +116,8 @@ static int apply_entry(struct apply *apply, const struct rootfs_entry *entry, st
     case ENTRY_WHITEOUT:
         return rootfs_target_apply_whiteout(&apply->target, entry, error);
     case ENTRY_MOUNT_POINT:
+        if (is_needless_mount_point(apply, entry))
+            return 0;
         return rootfs_target_add_mount_point(&apply->target, entry, error);
     }
     return 0;
@@ -247,7 +256,8 @@ static int check_read_only_target(struct apply *apply, struct error *error)
     int r;
 
     while ((r = rootfs_reader_next(&apply->reader, &entry, error)) > 0) {
-        if (rootfs_entry_would_change(&apply->target, &entry))
+        if (!is_needless_mount_point(apply, &entry) &&
+            rootfs_entry_would_change(&apply->target, &entry))
             return error_set(error, "rootfs-read-only", EROFS, "Can't write /%s", entry.path);
     }
     return r;

@@ -117,6 +117,7 @@ int overlay_find(const struct mount_table *table, struct overlay *ret, struct er
     if (!text_equal(root->root, "/"))
         return error_set(error, "rootfs-not-overlay", EOPNOTSUPP, "/ is only a part of an overlay");
     overlay.mount = root->id;
+    overlay.device = root->device;
     overlay.redirects = is_module_default("redirect_dir");
     overlay.metadata_only = is_module_default("metacopy");
     overlay.indexed = is_module_default("index");
@@ -127,6 +128,29 @@ int overlay_find(const struct mount_table *table, struct overlay *ret, struct er
     }
     *ret = overlay;
     return 0;
+}
+
+static void prepend_directory(char **path, const char *directory, size_t length)
+{
+    CLEANUP(free_ptr) char *relative = *path;
+
+    *path = text_format("%.*s/%s", (int)length, directory, relative);
+}
+
+void overlay_resolve_upper(struct overlay *overlay, const struct mount_table *table)
+{
+    CLEANUP(free_ptr)
+    char *layer = text_format("/%.*s/", (int)strcspn(overlay->upper, "/"), overlay->upper);
+
+    for (size_t i = 0; *overlay->upper != '/' && i < table->count; i++) {
+        const struct mount *mount = &table->mounts[i];
+        const char *found = mount->device == overlay->device ? strstr(mount->point, layer) : NULL;
+
+        if (found) {
+            prepend_directory(&overlay->upper, mount->point, (size_t)(found - mount->point));
+            prepend_directory(&overlay->upper_plain, mount->point, (size_t)(found - mount->point));
+        }
+    }
 }
 
 static bool is_same_time(const struct statx_timestamp *a, const struct statx_timestamp *b)

@@ -9,8 +9,9 @@
 #include "proc/mounts.h"
 
 struct overlay {
-    int mount;   /* id in /proc/<pid>/mountinfo */
-    char *upper; /* absolute path of the upper layer in the mount namespace where it was mounted */
+    dev_t device;
+    int mount;            /* id in /proc/<pid>/mountinfo */
+    char *upper;          /* path of the upper layer in the mount namespace where it was mounted */
     char *upper_plain;    /* the same path, with backslashes taken literally */
     bool user_attributes; /* userxattr: it marks files with user.overlay.*, not trusted.overlay.* */
     bool redirects;       /* redirect_dir: renamed directories may exist */
@@ -26,6 +27,11 @@ struct overlay {
  * overlay without an upper layer, which can't change. */
 int overlay_find(const struct mount_table *table, struct overlay *ret, struct error *error);
 void overlay_done(struct overlay *overlay);
+
+/* Makes a relative path of the upper layer absolute, if `table` has the runtime's own mount of the
+ * overlay. CRI-O, podman and Docker pass relative paths for an image with many layers, because the
+ * options have to fit into one page: ID/diff for an overlay that is mounted on HOME/ID/merged. */
+void overlay_resolve_upper(struct overlay *overlay, const struct mount_table *table);
 
 /*
  * Opens the upper layer. `prefix` is the root directory of the mount namespace in which the path is

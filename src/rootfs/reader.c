@@ -192,6 +192,8 @@ static int read_contents_number(const struct rootfs_reader *reader, struct rootf
         return 0;
     if (text_to_uint64(number, &entry->contents) < 0 || entry->contents == 0)
         return refuse_entry(error, reader, "an invalid number of contents");
+    if (reader->skips_bulk)
+        return 0;
     if (!reader->options->bulk)
         return refuse_entry(error, reader, "contents that are not in this archive");
     return large_file_check(reader->options->bulk, entry->contents, (uint64_t)entry->size, error);

@@ -46,6 +46,7 @@ struct rootfs_reader {
     json_t *linked;   /* paths that a hard link may refer to */
     const char *kind; /* the expected ROOT_OF_* value; NULL accepts both */
     const struct rootfs_apply_options *options;
+    bool skips_bulk; /* the caller reads no contents, so bulk data is not checked */
     bool ended;
     uint64_t entries;
 };

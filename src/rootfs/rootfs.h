@@ -22,6 +22,7 @@
 
 #include "basic/error.h"
 #include "proc/credentials.h"
+#include "rootfs/period.h"
 
 #define ROOTFS_ARCHIVE "rootfs.tar" /* name of the archive in a snapshot */
 
@@ -62,8 +63,10 @@ struct rootfs_source {
      * matches slashes ("/var/cache", "*.pyc/x"). A pattern without one is compared with the last
      * name ("__pycache__"). */
     const char *const *exclusions;
-    /* The members of this object are paths without the first slash, which are saved even if they
-     * are excluded. It also has the directories above each of them. NULL: none. */
+    /* When the runtime set the container up. What has not changed since is left out. */
+    struct period setup;
+    /* The members of this object are paths without the first slash, which are saved in spite of
+     * `exclusions` and `setup`. It also has the directories above each of them. NULL: none. */
     const json_t *required;
     struct rootfs_ids ids;
     /* Takes the contents of large files. The caller calls large_files_save() before it lets the
@@ -74,8 +77,8 @@ struct rootfs_source {
 /*
  * Writes the archive at the current offset of `archive_fd`, and neither flushes nor closes it. The
  * container must be frozen. /proc, /sys, /dev and files that container runtimes make are always
- * left out. A mount point is saved, what is mounted there is not. Errors: "rootfs-save",
- * "rootfs-owner", "disk-full".
+ * left out. A directory that is a mount point is saved, what is mounted there is not. Errors:
+ * "rootfs-save", "rootfs-owner", "disk-full".
  */
 int rootfs_save(const struct rootfs_source *source, int archive_fd, struct rootfs_summary *ret,
                 struct error *error);

@@ -26,7 +26,8 @@ struct save {
     uint64_t mount;
     bool indexed;
     int64_t since; /* when the upper layer was created, in seconds since 1970 */
-    const char *opaque_name, *redirect_name;
+    const char *opaque_name, *redirect_name, *origin_name;
+    struct period setup;
     const char *const *exclusions;
     const json_t *required;
     const uint32_t *without_user;
@@ -75,6 +76,7 @@ struct save_mode {
     bool whole;    /* everything, not only changes */
     bool opaque;   /* it hides what lower layers have in it */
     bool excluded; /* only what is required in spite of an exclusion; the rest is as in the image */
+    bool moved;    /* it may have had another path, which the times of its files don't show */
 };
 
 static bool has_mark(int upper_directory, const char *name, const char *mark, const char *value)
@@ -90,17 +92,31 @@ static bool has_mark(int upper_directory, const char *name, const char *mark, co
     return !value || ((size_t)n == strlen(value) && memcmp(found, value, (size_t)n) == 0);
 }
 
+static bool is_unchanged_since_setup(const struct save *save, int upper_directory, const char *name)
+{
+    struct statx st;
+
+    return name_stat(upper_directory, name, &st) == 0 && period_has_change(&save->setup, &st);
+}
+
 /* Everything below an opaque directory is opaque too: in the target, a lower layer may have
  * something there. */
 static struct save_mode read_mode_below(const struct save *save, struct save_mode mode,
                                         int upper_directory, const char *name)
 {
+    /* The runtime has made this directory, and does the same in the target. */
+    if (!mode.whole && !mode.moved && is_unchanged_since_setup(save, upper_directory, name) &&
+        !has_mark(upper_directory, name, save->redirect_name, NULL))
+        return mode;
     /* A redirect marks a renamed directory. Its files are in a lower layer under the old name, so
      * the upper layer does not list them. */
     if (!mode.whole && has_mark(upper_directory, name, save->redirect_name, NULL))
         mode.whole = mode.opaque = true;
     else if (!mode.whole && has_mark(upper_directory, name, save->opaque_name, "y"))
         mode.opaque = true;
+    /* A directory with an origin is one of a lower layer, which can't move without a redirect. */
+    mode.moved = mode.moved || mode.opaque || mode.whole ||
+                 !has_mark(upper_directory, name, save->origin_name, NULL);
     /* A restore removes from an opaque directory what the archive lacks. That would include the
      * image's versions of the excluded files. */
     mode.opaque &= !mode.excluded;
@@ -118,6 +134,13 @@ struct subdirectory {
     struct save_mode mode;
 };
 
+static bool belongs_to_runtime(const struct save *save, const struct level *level, const char *name,
+                               const char *path)
+{
+    return level->upper >= 0 && !level->mode.moved && !json_object_get(save->required, path) &&
+           period_has_all_changes(&save->setup, level->upper, name);
+}
+
 static int save_directory_entry(struct save *save, const struct level *level, const char *name,
                                 struct subdirectory *ret_below, struct error *error)
 {
@@ -126,14 +149,17 @@ static int save_directory_entry(struct save *save, const struct level *level, co
     struct statx st;
     int r;
 
-    if (is_left_out(save, path, &mode.excluded))
+    if (is_left_out(save, path, &mode.excluded) || belongs_to_runtime(save, level, name, path))
         return 0;
     r = name_stat(level->merged, name, &st);
     if (r == -ENOENT && level->upper >= 0) /* a whiteout: it hides a file of a lower layer */
         return rootfs_writer_whiteout(&save->writer, path, error);
     if (r < 0)
         return rootfs_save_error(error, r, path);
-    /* The contents of another mount are not part of this file system. Only its mount point is. */
+    /* The contents of another mount are not part of this file system. Only its mount point is.
+     * The target's runtime makes those for single files itself, but none in a new tmpfs. */
+    if (st.stx_mnt_id != save->mount && save->upper >= 0 && !S_ISDIR(st.stx_mode))
+        return 0;
     if (st.stx_mnt_id != save->mount)
         return rootfs_writer_mount_point(&save->writer, path, S_ISDIR(st.stx_mode), error);
     if (save->without_user && !S_ISDIR(st.stx_mode) && st.stx_uid == *save->without_user)
@@ -320,6 +346,8 @@ int rootfs_save(const struct rootfs_source *source, int archive_fd, struct rootf
         .since = read_creation_time(source->upper),
         .opaque_name = user ? "user.overlay.opaque" : "trusted.overlay.opaque",
         .redirect_name = user ? "user.overlay.redirect" : "trusted.overlay.redirect",
+        .origin_name = user ? "user.overlay.origin" : "trusted.overlay.origin",
+        .setup = source->setup,
         .exclusions = source->exclusions,
         .required = source->required,
         .large = source->large,

@@ -204,8 +204,9 @@ static int record_entry(struct rootfs_undo *undo, const struct rootfs_entry *ent
     bool exists = stat_path(undo, entry->path, &st) >= 0;
     int r = record_object(undo, parent, false);
 
-    if (r == 0)
-        r = record_object(undo, temporary, false);
+    /* What an earlier attempt has left under this name is not worth keeping. */
+    if (r == 0 && !json_object_get(undo->known, temporary) && json_object_get(undo->known, parent))
+        r = add_object(undo, temporary);
     if (r == 0)
         r = record_object(undo, entry->path, exists && is_overwritten(undo, entry, creator));
     if (r == 0 && exists && S_ISDIR(st.stx_mode) &&
@@ -221,6 +222,7 @@ static int record_archive(struct rootfs_undo *undo, int archive_fd,
     struct rootfs_entry entry;
     int r = rootfs_reader_open(&reader, archive_fd, ROOT_OF_OVERLAY, options, error);
 
+    reader.skips_bulk = true;
     while (r == 0 && (r = rootfs_reader_next(&reader, &entry, error)) > 0) {
         r = record_entry(undo, &entry, options->creator);
         if (r < 0)

@@ -12,12 +12,13 @@ struct rootfs_undo;
 
 /* Records what rootfs_apply() with the same arguments would replace, remove or create. It uses
  * nearly all descriptors that the process may have, if it needs them. `target_root` and the ids of
- * `options` are borrowed. Errors: those of rootfs_apply(). */
+ * `options` are borrowed; its bulk data is not used. Errors: those of rootfs_apply(). */
 int rootfs_undo_prepare(int archive_fd, int target_root, const struct rootfs_apply_options *options,
                         struct rootfs_undo **ret, struct error *error);
 
 /* Makes each recorded object what it was, however far rootfs_apply() has come: type, contents,
- * owner, mode, attributes and modification time. It continues after a failure, and returns the
+ * owner, mode, attributes and modification time. A file that is made again is no longer a hard
+ * link to files that were not touched. The function continues after a failure, and returns the
  * first one. Errors: those of rootfs_apply(). */
 int rootfs_undo_run(struct rootfs_undo *undo, struct error *error);
 

@@ -229,6 +229,23 @@ def test_another_gpu(setup, gpus, env):
         (setup.config / "gpus").write_text("")
 
 
+def test_another_driver(setup):
+    """A node with another build of the driver is refused before anything in the target changes"""
+    source = setup.workload()
+    setup.must("checkpoint", "--pid", source.pid, "--id", "driver")
+    saved = json.loads(setup.snapshotctl("inspect", "driver", "--json").stdout)["cuda"]["driver"]
+    target = setup.target()
+    (setup.config / "gpus").write_text("driver 12080\n")
+    try:
+        done = setup.snapshotctl("restore", "driver", "--container-pid", target.pid,
+                                 fault="restore-check")
+    finally:
+        (setup.config / "gpus").write_text("")
+    for part in ("code: driver-differs", f"driver {saved}, but the target has 570."):
+        contains(done.stderr, part)
+    target.delete()
+
+
 def test_handed_over(setup):
     """Device memory of a program that preloads the library leaves and returns by descriptor"""
     need_library()

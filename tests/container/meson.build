@@ -21,9 +21,13 @@ test('replay', python, args: [harness, files('replay.py')], depends: find_contai
 test('cri-proto', python, args: [harness, files('compare-proto.py')],
   suite: 'container', protocol: 'tap', timeout: 120)
 
+restore_with_progress = executable('restore-with-progress', 'restore-with-progress.c',
+  dependencies: [archive, basic, jansson, restore])
+
 test(
   'workloads',
   python,
+  depends: restore_with_progress,
   args: [harness_program, files('workloads.py'), '--snapshotctl', snapshotctl, '--workload', workload_static],
   env: without_leak_checks,
   suite: 'container',

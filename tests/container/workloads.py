@@ -26,10 +26,12 @@ import cases_groups  # noqa: E402
 import cases_inside  # noqa: E402
 import cases_matrix  # noqa: E402
 import cases_neighbours  # noqa: E402
+import cases_node  # noqa: E402
 import cases_rehearsal  # noqa: E402
 import cases_servers  # noqa: E402
 import cases_shapes  # noqa: E402
 import cases_target  # noqa: E402
+import cases_undo  # noqa: E402
 import lab  # noqa: E402
 import machine  # noqa: E402
 from harness import Failure, Report, check, equal, wait_until  # noqa: E402
@@ -56,7 +58,8 @@ def all_cases(settings):
              *cases_everyday.cases(),
              *cases_advisories.cases(), *cases_authority.cases(), *cases_files.cases(),
              *cases_groups.cases(), *cases_inside.cases(), *cases_neighbours.cases(),
-             *cases_rehearsal.cases(), *cases_target.cases()]
+             *cases_node.cases(), *cases_rehearsal.cases(), *cases_target.cases(),
+             *cases_undo.cases()]
     return [case for case in cases
             if any(fnmatch.fnmatch(case[0], pattern) for pattern in settings.only or ["*"])]
 

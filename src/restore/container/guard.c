@@ -107,13 +107,11 @@ static int record_target(struct guard *guard, struct error *error)
 
 static int create_missing_files(struct guard *guard, struct error *error)
 {
-    struct rootfs_apply_options options = guard->options;
     int r = 0;
 
-    options.bulk = NULL; /* only small files are kept */
     for (int i = ARCHIVE_FILES; r == 0 && i <= ARCHIVE_DIRECTORIES; i++) {
         if (guard->archives[i] >= 0)
-            r = kept_files_restore(guard->archives[i], guard->restore->target.root, &options,
+            r = kept_files_restore(guard->archives[i], guard->restore->target.root, &guard->options,
                                    i == ARCHIVE_DIRECTORIES, &guard->kept, error);
     }
     return r;
@@ -198,6 +196,7 @@ static int run_guard(int socket, void *context)
 
     interrupt_forget();
     close_unused_descriptors(guard, socket);
+    guard->options.bulk = NULL; /* its files are closed now */
     target_leftovers_add_directories(&guard->leftovers, guard->restore);
     send_result(socket, record_target(guard, &error), &error);
     last = serve_requests(guard, socket);

@@ -25,6 +25,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "rootfs/undo.h"
 
 void fixture_fail(const char *file, int line, const char *what)
 {
@@ -220,6 +221,7 @@ void fixture_image(const char *root)
 
 /* State of fixture_describe(). */
 struct description {
+    bool without_links;
     struct buffer text;
     struct {
         dev_t device;
@@ -300,7 +302,7 @@ static void append_contents(struct buffer *text, int directory, const char *name
  * of the image. */
 static void append_link(struct description *all, const struct stat *st, const char *path)
 {
-    if (S_ISDIR(st->st_mode) || st->st_nlink < 2)
+    if (all->without_links || S_ISDIR(st->st_mode) || st->st_nlink < 2)
         return;
     for (size_t i = 0; i < all->link_count; i++) {
         if (all->links[i].device == st->st_dev && all->links[i].inode == st->st_ino) {
@@ -367,13 +369,14 @@ static void describe_below(struct description *all, int fd, const char *path)
     close_fd(&fd);
 }
 
-char *fixture_describe(const char *root)
+static char *describe_tree(const char *root, bool without_links)
 {
     struct description *all = allocate(sizeof *all);
     int fd = open_directory(root);
     struct stat st;
     char *text;
 
+    all->without_links = without_links;
     all->text = BUFFER_INIT((size_t)256 << 20);
     MUST(fstat(fd, &st) == 0);
     describe_one(all, fd, ".", "/", &st);
@@ -383,6 +386,11 @@ char *fixture_describe(const char *root)
         free(all->links[i].path);
     free(all);
     return text;
+}
+
+char *fixture_describe(const char *root)
+{
+    return describe_tree(root, false);
 }
 
 void fixture_same(const char *what, const char *a, const char *b)
@@ -431,6 +439,22 @@ void fixture_apply(int archive, const struct layers *to)
         fail_msg("apply: %s: %s", error.code, error.message);
 }
 
+void fixture_undo(int archive, const struct layers *to, const struct rootfs_apply_options *options)
+{
+    /* An overlay can't link a new name to a file of the image. */
+    CLEANUP(free_ptr) char *before = describe_tree(to->merged, true), *after = NULL;
+    struct error error = ERROR_INIT;
+    struct rootfs_undo *undo = NULL;
+
+    if (rootfs_undo_prepare(archive, to->merged_fd, options, &undo, &error) < 0 ||
+        rootfs_apply(archive, to->merged_fd, options, NULL, &error) < 0 ||
+        rootfs_undo_run(undo, &error) < 0)
+        fixture_fail(__FILE__, __LINE__, error.message);
+    rootfs_undo_free(undo);
+    after = describe_tree(to->merged, true);
+    fixture_same("after an undo", before, after);
+}
+
 void fixture_compare(int archive, const struct layers *from, const struct layers *to)
 {
     CLEANUP(free_ptr) char *wanted = fixture_describe(from->merged);
@@ -460,6 +484,7 @@ bool fixture_round_trip(const char *base, const char *options, void (*change)(in
         change(from.merged_fd);
         fixture_save(&from, NULL, archive, sum ? sum : &unused);
         MUST(layers_mount(&to, base, "to", lower, ""));
+        fixture_undo(archive, &to, &(struct rootfs_apply_options){.devices = true});
         fixture_compare(archive, &from, &to);
         layers_unmount(&to);
     }

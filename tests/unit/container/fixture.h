@@ -71,6 +71,9 @@ void fixture_save(const struct layers *from, const char *const *exclusions, int 
                   struct rootfs_summary *ret);
 void fixture_apply(int archive, const struct layers *to);
 
+/* Applies the archive and undoes that. Fails the test if `to` is not as it was. */
+void fixture_undo(int archive, const struct layers *to, const struct rootfs_apply_options *options);
+
 /* Applies the archive twice, and fails the test if the trees differ after either. */
 void fixture_compare(int archive, const struct layers *from, const struct layers *to);
 
@@ -80,8 +83,8 @@ int fixture_user_namespace(unsigned outside, unsigned length);
 
 /*
  * Creates two overlays of one image, changes and saves the first, and applies the archive to the
- * second one twice. Fails the test if they differ after either. `sum` may be NULL. Returns false if
- * that is impossible here.
+ * second one: once with an undo, then twice. Fails the test if they differ after these two. `sum`
+ * may be NULL. Returns false if that is impossible here.
  */
 bool fixture_round_trip(const char *base, const char *options, void (*change)(int root),
                         struct rootfs_summary *sum);

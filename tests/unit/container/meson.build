@@ -3,7 +3,7 @@ container_fixture_lib = static_library('container-fixture', 'fixture.c',
 container_fixture = declare_dependency(link_with: container_fixture_lib,
   include_directories: include_directories('.'), dependencies: [container, cmocka])
 
-foreach name : ['overlay', 'rootfs', 'rootfs-hostile', 'rootfs-mounts', 'rootfs-random', 'tree']
+foreach name : ['overlay', 'rootfs', 'rootfs-hostile', 'rootfs-mounts', 'rootfs-random', 'rootfs-undo', 'tree']
   test('container-' + name,
     executable('test-container-' + name, 'test-' + name + '.c', dependencies: container_fixture),
     suite: 'unit', timeout: 300)

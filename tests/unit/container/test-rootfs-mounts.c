@@ -83,7 +83,7 @@ static void test_mounts(void **state)
     put_file(from.merged_fd, "usr/x.pyc", "", 0644);
     put_file(from.merged_fd, "usr/x.py", "", 0644);
     fixture_save(&from, exclusions, archive, &sum);
-    assert_int_equal(sum.mount_points, 2); /* data, etc/config */
+    assert_int_equal(sum.mount_points, 1); /* data; not the file etc/config */
     assert_int_equal(sum.files, 1);
     fixture_apply(archive, &to);
     assert_true(has(to.merged_fd, "usr/x.py") && has(to.merged_fd, "data/keep"));
