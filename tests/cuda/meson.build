@@ -47,7 +47,7 @@ endif
 
 # Where the preload library is (src/gpumem/).
 if host_machine.cpu_family() == 'x86_64'
-foreach name : ['direct', 'direct-faults', 'unchanged', 'worker']
+foreach name : ['direct', 'direct-faults', 'unchanged', 'gpu-worker']
   test('cuda-' + name, python, args: [harness, files(name + '.py')], protocol: 'tap', timeout: 900,
     priority: 30, suite: 'root',
     depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_driver_rules,

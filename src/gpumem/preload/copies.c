@@ -131,8 +131,7 @@ struct batch {
     struct stasis_cu_copy_attributes *attributes;
     size_t *firsts, attribute_count, *failed;
     stasis_cu_stream stream;
-    stasis_cu_copy_batch_v1 *copy_v1; /* one of these two */
-    stasis_cu_copy_batch *copy;
+    bool v1;
     bool per_thread; /* the default stream is that of the thread */
 };
 
@@ -156,11 +155,15 @@ static stasis_cu_result copy_between_contexts(stasis_cu_pointer to, stasis_cu_po
 
 static stasis_cu_result submit_batch(const struct batch *batch)
 {
-    if (batch->copy)
-        return batch->copy(batch->to, batch->from, batch->sizes, batch->count, batch->attributes,
-                           batch->firsts, batch->attribute_count, batch->stream);
-    return batch->copy_v1(batch->to, batch->from, batch->sizes, batch->count, batch->attributes,
-                          batch->firsts, batch->attribute_count, batch->failed, batch->stream);
+    stasis_cu_copy_batch_v1 *copy_v1 =
+        batch->per_thread ? driver.copy_batch_v1_ptsz : driver.copy_batch_v1;
+    stasis_cu_copy_batch *copy = batch->per_thread ? driver.copy_batch_ptsz : driver.copy_batch;
+
+    if (batch->v1)
+        return copy_v1(batch->to, batch->from, batch->sizes, batch->count, batch->attributes,
+                       batch->firsts, batch->attribute_count, batch->failed, batch->stream);
+    return copy(batch->to, batch->from, batch->sizes, batch->count, batch->attributes,
+                batch->firsts, batch->attribute_count, batch->stream);
 }
 
 /* A batch that lacks an argument is left to the driver, which refuses it. */
@@ -221,7 +224,7 @@ stasis_cu_result copies_batch_v1(stasis_cu_pointer *to, stasis_cu_pointer *from,
                                  stasis_cu_stream stream)
 {
     return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
-                                      failed, stream, driver.copy_batch_v1, NULL, false});
+                                      failed, stream, .v1 = true, .per_thread = false});
 }
 
 stasis_cu_result copies_batch_v1_ptsz(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
@@ -230,7 +233,7 @@ stasis_cu_result copies_batch_v1_ptsz(stasis_cu_pointer *to, stasis_cu_pointer *
                                       stasis_cu_stream stream)
 {
     return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
-                                      failed, stream, driver.copy_batch_v1_ptsz, NULL, true});
+                                      failed, stream, .v1 = true, .per_thread = true});
 }
 
 stasis_cu_result copies_batch(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
@@ -238,7 +241,7 @@ stasis_cu_result copies_batch(stasis_cu_pointer *to, stasis_cu_pointer *from, si
                               size_t *firsts, size_t attribute_count, stasis_cu_stream stream)
 {
     return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
-                                      NULL, stream, NULL, driver.copy_batch, false});
+                                      NULL, stream, .v1 = false, .per_thread = false});
 }
 
 stasis_cu_result copies_batch_ptsz(stasis_cu_pointer *to, stasis_cu_pointer *from, size_t *sizes,
@@ -246,7 +249,7 @@ stasis_cu_result copies_batch_ptsz(stasis_cu_pointer *to, stasis_cu_pointer *fro
                                    size_t *firsts, size_t attribute_count, stasis_cu_stream stream)
 {
     return copy_batch(&(struct batch){to, from, sizes, count, attributes, firsts, attribute_count,
-                                      NULL, stream, NULL, driver.copy_batch_ptsz, true});
+                                      NULL, stream, .v1 = false, .per_thread = true});
 }
 
 stasis_cu_result copies_with_attributes(stasis_cu_pointer to, stasis_cu_pointer from, size_t size,
