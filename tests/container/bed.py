@@ -151,6 +151,8 @@ class Bed:
 def clean_leftovers(parent=PARENT):
     """Removes the beds whose test is no more. (The lock is there as long as the test is.)"""
     for directory in sorted(pathlib.Path(parent).glob(PREFIX + "*")):
+        if directory.suffix == ".cluster":  # a cluster with the name "bed"
+            continue
         try:
             with open(directory / "owner", "a", encoding="ascii") as owner:
                 fcntl.flock(owner, fcntl.LOCK_EX | fcntl.LOCK_NB)
