@@ -8,10 +8,17 @@ metadata:
     nvidia.com/snapshot-checkpoint-id: counter
 spec:
   terminationGracePeriodSeconds: 2
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 1000
+    seccompProfile: {type: RuntimeDefault}
   containers:
     - name: main
       image: busybox:latest
       imagePullPolicy: IfNotPresent
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities: {drop: [ALL]}
       command: ["sleep", "infinity"]
       env:
         - name: DYN_SNAPSHOT_CONTROL_DIR
