@@ -40,7 +40,7 @@ static void begin(struct target *target)
 {
     char *arguments[] = {(char *)"sleep", (char *)"100", NULL};
     char *variables[] = {(char *)"NATS_SERVER=nats://new:4222", (char *)"HF_TOKEN=secret",
-                         (char *)"POD_NAME=worker-2", NULL};
+                         (char *)"POD_NAME=worker-2", (char *)"DYN_TCP_RPC_HOST=10.0.0.2", NULL};
     pid_t pid;
 
     *target = (struct target){.directory = "/tmp/context.XXXXXX"};
@@ -85,6 +85,8 @@ static void names_the_new_pod(void **state)
     assert_string_equal(json_string_value(json_object_get(variables, "NATS_SERVER")),
                         "nats://new:4222");
     assert_string_equal(json_string_value(json_object_get(variables, "POD_NAME")), "worker-2");
+    assert_string_equal(json_string_value(json_object_get(variables, "DYN_TCP_RPC_HOST")),
+                        "10.0.0.2");
     /* The source may have had it. */
     assert_true(json_is_null(json_object_get(variables, "ETCD_ENDPOINTS")));
     assert_null(json_object_get(variables, "HF_TOKEN"));
