@@ -247,6 +247,9 @@ static int shape_source_container(json_t *spec, json_t *container, const struct 
         (void)json_object_set_new(container, "readinessProbe",
                                   json_build("{s{s[sss]} si}", "exec", "command", "sh", "-c",
                                              WORTH_SAVING, "periodSeconds", 1));
+    /* With NVSwitch, NCCL would create multicast objects, which can't be saved. */
+    if (may_use_gpus(container) && !kube_find(kube_get(container, "env"), "name", VARIABLE_NVLS))
+        (void)container_set_variable(container, VARIABLE_NVLS, "0", NULL);
     if (!shape->gpu_library_image || !needs_gpu_library(container))
         return 0;
     return start_with_gpu_library(spec, container, shape, error);

@@ -82,6 +82,8 @@ static bool differs_by_design(const struct comparison *comparison, const char *n
         "DYN_CHECKPOINT_*", "DYNAMO_CHECKPOINT_*", "DYN_SNAPSHOT_*", "RESTORE_*", "STASIS_*",
         "CRIU_*", "CUDA_PLUGIN_DIR", "CUDA_CHECKPOINT_JOB_FILE", "SKIP_" VARIABLE_WAIT,
         VARIABLE_WAIT, VARIABLE_CONTROL, VARIABLE_STANDBY, VARIABLE_READY_FILE, VARIABLE_MARKER,
+        /* what only the source needs */
+        VARIABLE_NVLS,
         /* the position of a pod among others, and its GPUs */
         "JOB_COMPLETION_INDEX", "LWS_*", "GROVE_*", "OTEL_RESOURCE_ATTRIBUTES",
         "NVIDIA_VISIBLE_DEVICES", NULL};

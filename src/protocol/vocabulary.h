@@ -104,6 +104,9 @@
  * preloads) or "driver". */
 #define VARIABLE_GPU_MEMORY "STASIS_GPU_MEMORY"
 
+/* A setting of NCCL that only the pod of a checkpoint Job gets. */
+#define VARIABLE_NVLS "NCCL_NVLS_ENABLE"
+
 /* Default paths in a container. */
 #define STORAGE_DIRECTORY "/checkpoints"
 #define CONTROL_DIRECTORY "/snapshot-control"

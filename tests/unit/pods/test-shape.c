@@ -328,6 +328,7 @@ static void test_gpu_library(void **state)
     assert_string_equal(variable(container_of(pod, 0), "LD_PRELOAD"), "/own.so");
     assert_string_equal(variable(container_of(pod, 0), VARIABLE_HOOK), ENTRYPOINT_HOOK);
     assert_string_equal(variable(container_of(pod, 0), VARIABLE_SOURCE), "true");
+    assert_string_equal(variable(container_of(pod, 0), VARIABLE_NVLS), "0");
     assert_false(container_only_waits(container_of(pod, 0)));
     before = kube_get(pod, "spec", "initContainers");
     assert_int_equal(json_array_size(before), 1);
@@ -341,6 +342,10 @@ static void test_gpu_library(void **state)
     pod = gpu_worker("{\"name\": \"STASIS_GPU_MEMORY\", \"value\": \"driver\"}");
     assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);
     assert_null(kube_get(pod, "spec", "initContainers"));
+    json_decref(pod);
+    pod = gpu_worker("{\"name\": \"NCCL_NVLS_ENABLE\", \"value\": \"1\"}");
+    assert_int_equal(pod_shape_source(pod, &shape, POD_READY_BY_FILE, NULL, NULL), 0);
+    assert_string_equal(variable(container_of(pod, 0), VARIABLE_NVLS), "1");
     json_decref(pod);
     pod = worker(); /* without GPUs */
     assert_int_equal(pod_shape_source(pod, &with_library, POD_READY_BY_FILE, NULL, NULL), 0);

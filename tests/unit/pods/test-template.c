@@ -196,6 +196,10 @@ static void test_variables(void **state)
           .process = "'env':['LLM_PORT=2','NVIDIA_API_KEY=b','HOSTNAME=b','LLM_SERVICE_HOST=c',"
                      "'NVIDIA_VISIBLE_DEVICES=1','LLM_SERVICE_PORT_HTTP=1','LLM_PORT_1_TCP=c']"},
          .differences = "variable LLM_PORT (changed), variable NVIDIA_API_KEY (changed)"},
+        {{.container = "'env':[{'name':'NCCL_NVLS_ENABLE','value':'0'}]",
+          .process = "'env':['NCCL_NVLS_ENABLE=0']"},
+         {.container = ""},
+         .differences = NULL},
         /* the value of the image, written out */
         {{.process = "'env':['A=1']"},
          {.container = "'env':[{'name':'A','value':'1'}]"},
