@@ -46,13 +46,8 @@ static json_t *prepare_template(const json_t *object, const char *id,
     const char *container = kube_text(job, "targetContainerName");
     CLEANUP(free_ptr) char *size = shared_memory_size(job);
     const char *const containers[] = {container && *container ? container : "main", NULL};
-    const struct pod_shape shape = {.id = id,
-                                    .version = requested_version(object),
-                                    .containers = containers,
-                                    .seccomp_profile = settings->seccomp_profile,
-                                    .gpu_library_image = settings->gpu_library_image,
-                                    .claim = settings->claim,
-                                    .base_path = settings->base_path};
+    const struct pod_shape shape =
+        operator_pod_shape(settings, id, requested_version(object), containers);
     json_auto_t *template = json_deep_copy(kube_get(job, "podTemplateSpec"));
     json_auto_t *annotations = json_build(
         "{s{s{ss ss*}}}", "metadata", "annotations", ANNOTATION_CHECKPOINT_NAME, kube_name(object),
@@ -76,6 +71,9 @@ json_t *checkpoint_job(const json_t *object, const struct operator_settings *set
         return NULL;
     job = pod_source_job(name, kube_namespace(object), template, id,
                          (unsigned)kube_number(object, "spec", "job", "activeDeadlineSeconds"));
+    /* ChReK's guide finds the Job by this label. On the pod, it would select another protocol. */
+    (void)json_object_set_new(kube_get(job, "metadata", "labels"), LABEL_SOURCE_CHREK,
+                              json_string("true"));
     /* The Job must not be deleted before its result is recorded. checkpoint.c sets this member
      * then. */
     (void)json_object_del(json_object_get(job, "spec"), "ttlSecondsAfterFinished");

@@ -10,6 +10,7 @@
 #include "kube/update.h"
 #include "operator/checkpoint-job.h"
 #include "operator/checkpoint-removal.h"
+#include "operator/other-operator.h"
 #include "pods/identity.h"
 #include "pods/shape.h"
 #include "protocol/vocabulary.h"
@@ -348,6 +349,8 @@ void checkpoint_plan(struct plan *plan, const struct checkpoint_facts *facts)
 {
     const struct operator_settings *settings = facts->settings;
 
+    if (other_operator_goes_first(plan, settings))
+        return;
     if (checkpoint_is_settled(plan->object)) {
         if (facts->lasting_job)
             allow_job_deletion(plan, facts->lasting_job);

@@ -9,13 +9,13 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "kube/object.h"
+#include "operator/component-defaults.h"
+#include "operator/component-volumes.h"
 #include "operator/shared-memory.h"
 #include "pods/identity.h"
 #include "pods/shape.h"
 
-#define MAIN "main"
-
-enum { FRONTEND_PORT = 8000, NAME_MAXIMUM = 63, HASH_DIGITS = 8 };
+enum { NAME_MAXIMUM = 63, HASH_DIGITS = 8 };
 
 static bool has_text(const json_t *object, const char *key, const char *expected)
 {
@@ -36,7 +36,14 @@ static void read_checkpoint(const json_t *section, struct component *ret)
                        : STARTUP_IMMEDIATE;
     ret->retains = has_text(section, "deletionPolicy", "Retain");
     ret->identity = json_object_get(section, "identity");
-    ret->container = container && *container ? container : MAIN;
+    ret->container = container && *container ? container : COMPONENT_MAIN;
+}
+
+static enum component_role role_of_type(const char *type)
+{
+    if (text_equal(type, "worker") || text_equal(type, "prefill") || text_equal(type, "decode"))
+        return COMPONENT_WORKER;
+    return text_equal(type, "frontend") ? COMPONENT_FRONTEND : COMPONENT_OTHER;
 }
 
 static void read_component(const char *name, const json_t *spec, bool has_template,
@@ -48,6 +55,7 @@ static void read_component(const char *name, const json_t *spec, bool has_templa
 
     *ret = (struct component){.name = name,
                               .type = type ? type : "",
+                              .role = role_of_type(type),
                               .spec = spec,
                               .has_template = has_template,
                               .replicas = replicas ? (int)json_integer_value(replicas) : 1};
@@ -83,12 +91,25 @@ bool component_at(const json_t *graph, size_t position, struct component *ret)
 static json_t *main_container(json_t *spec)
 {
     json_t *containers = kube_member(spec, "containers", json_array);
-    json_t *container = kube_find(containers, "name", MAIN);
+    json_t *container = kube_find(containers, "name", COMPONENT_MAIN);
 
     if (container)
         return container;
-    (void)json_array_insert_new(containers, 0, json_build("{ss}", "name", MAIN));
+    (void)json_array_insert_new(containers, 0, json_build("{ss}", "name", COMPONENT_MAIN));
     return json_array_get(containers, 0);
+}
+
+json_t *component_main_container(const json_t *template)
+{
+    return kube_find(kube_get(template, "spec", "containers"), "name", COMPONENT_MAIN);
+}
+
+void component_add_variable(json_t *container, const char *name, const char *value)
+{
+    json_t *list = kube_member(container, "env", json_array);
+
+    if (!kube_find(list, "name", name))
+        (void)json_array_append_new(list, json_build("{ss ss}", "name", name, "value", value));
 }
 
 /* The Dynamo API uses the name "gpu" for the Kubernetes resource "nvidia.com/gpu". */
@@ -221,36 +242,101 @@ static void add_shared_memory(json_t *spec, const struct component *component, c
     {
         const char *name = kube_text(container, "name");
 
-        if (text_equal(name, MAIN) || text_equal(name, component->container))
+        if (text_equal(name, COMPONENT_MAIN) || text_equal(name, component->container))
             pod_add_shared_memory(spec, container, size);
     }
 }
 
-json_t *component_template(const json_t *graph, const struct component *component)
+/* The members of `resources` in v1alpha1 that native_resources() leaves out or takes for amounts.
+ */
+static void complete_resources(json_t *container, const json_t *resources)
+{
+    static const char *const kinds[] = {"requests", "limits"};
+
+    for (size_t i = 0; i < 2; i++) {
+        const json_t *given = json_object_get(resources, kinds[i]);
+        const char *type = kube_text(given, "gpuType");
+        json_t *amounts;
+
+        if (!type && !kube_get(given, "custom"))
+            continue;
+        amounts =
+            kube_member(kube_member(container, "resources", json_object), kinds[i], json_object);
+        (void)json_object_update_missing(amounts, kube_get(given, "custom"));
+        if (json_object_del(amounts, "gpuType") == 0 && type && *type &&
+            json_object_del(amounts, "nvidia.com/gpu") == 0)
+            set_if_missing(amounts, type, kube_get(given, "gpu"));
+    }
+    if (kube_get(resources, "claims"))
+        set_if_missing(kube_member(container, "resources", json_object), "claims",
+                       kube_get(resources, "claims"));
+}
+
+/* Adds what a bare template lacks, except for the defaults of the role. */
+static void complete_template(json_t *template, const json_t *graph,
+                              const struct component *component)
+{
+    static const char *const maps[] = {"labels", "annotations"};
+    json_t *metadata = json_object_get(template, "metadata");
+    json_t *container = component_main_container(template);
+
+    for (size_t i = 0; i < 2; i++) {
+        if (json_object_size(kube_get(graph, "spec", maps[i])) > 0)
+            (void)json_object_update_missing(kube_member(metadata, maps[i], json_object),
+                                             kube_get(graph, "spec", maps[i]));
+    }
+    set_if_missing(json_object_get(metadata, "labels"), "nvidia.com/dynamo-sub-component-type",
+                   json_object_get(component->spec, "subComponentType"));
+    if (json_is_true(json_object_get(component->spec, "globalDynamoNamespace")))
+        component_add_variable(container, "DYN_NAMESPACE", "dynamo");
+    if (component->role != COMPONENT_OTHER) {
+        component_add_variable(container, "DYN_COMPONENT", component->type);
+        add_shell(container);
+    }
+    complete_resources(container, json_object_get(component->spec, "resources"));
+    component_add_volumes(component, json_object_get(template, "spec"), container);
+}
+
+static json_t *make_template(const json_t *graph, const struct component *component, bool bare)
 {
     json_t *template = component->has_template
                            ? json_deep_copy(json_object_get(component->spec, "podTemplate"))
                            : assemble_template(component->spec);
     json_auto_t *labels = component_labels(graph, component, NULL);
     CLEANUP(free_ptr) char *memory = shared_memory_size(component->spec);
-    json_t *container;
+    json_t *spec, *container;
 
     if (!json_is_object(template)) {
         json_decref(template);
         template = json_object();
     }
-    container = main_container(kube_member(template, "spec", json_object));
-    add_shared_variables(container, graph);
-    add_variables(container, graph, component);
-    if (memory)
-        add_shared_memory(json_object_get(template, "spec"), component, memory);
-    if (text_equal(component->type, "frontend") && !json_object_get(container, "ports"))
-        (void)json_object_set_new(
-            container, "ports",
-            json_build("[{ss si}]", "name", "http", "containerPort", (int)FRONTEND_PORT));
+    spec = kube_member(template, "spec", json_object);
+    container = main_container(spec);
     (void)json_object_update(
         kube_member(kube_member(template, "metadata", json_object), "labels", json_object), labels);
+    add_shared_variables(container, graph);
+    if (!bare)
+        complete_template(template, graph, component);
+    add_variables(container, graph, component);
+    if (!bare)
+        component_add_defaults(component, spec, container);
+    if (memory)
+        add_shared_memory(spec, component, memory);
+    if (component->role == COMPONENT_FRONTEND && !json_object_get(container, "ports"))
+        (void)json_object_set_new(
+            container, "ports",
+            json_build("[{ss si}]", "name", "http", "containerPort", (int)COMPONENT_FRONTEND_PORT));
     return template;
+}
+
+json_t *component_template(const json_t *graph, const struct component *component)
+{
+    return make_template(graph, component, false);
+}
+
+json_t *component_bare_template(const json_t *graph, const struct component *component)
+{
+    return make_template(graph, component, true);
 }
 
 char *component_hash(const json_t *template)
@@ -278,6 +364,13 @@ char *component_object_name(const json_t *graph, const struct component *compone
     return text_format("%.*s-%s", NAME_MAXIMUM - HASH_DIGITS - 1, name, hash);
 }
 
+json_t *graph_as_owner(const json_t *graph)
+{
+    return json_build("[{ss ss ss ss sb}]", "apiVersion", kube_text(graph, "apiVersion"), "kind",
+                      "DynamoGraphDeployment", "name", kube_name(graph), "uid", kube_uid(graph),
+                      "controller", 1);
+}
+
 json_t *component_labels(const json_t *graph, const struct component *component, const char *hash)
 {
     return json_build("{ss ss ss* ss*}", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT,
@@ -289,9 +382,7 @@ json_t *component_service(const json_t *graph, const struct component *component
                           const json_t *template)
 {
     CLEANUP(free_ptr) char *name = component_object_name(graph, component, NULL);
-    /* A copy, because main_container() may add a container. */
-    json_auto_t *copy = json_deep_copy(kube_get(template, "spec"));
-    const json_t *declared = json_object_get(main_container(copy), "ports");
+    const json_t *declared = json_object_get(component_main_container(template), "ports");
     json_t *ports = json_array(), *port;
     size_t i;
 
@@ -312,6 +403,9 @@ json_t *component_service(const json_t *graph, const struct component *component
         json_decref(ports);
         return NULL;
     }
+    /* Unlike the name of a graph, that of a Service can't have dots. */
+    for (char *dot = strchr(name, '.'); dot; dot = strchr(dot, '.'))
+        *dot = '-';
     /* The selector has no hash, so that it matches old and new pods during an update. */
     return json_build("{ss ss s{ss ss so} s{so so}}", "apiVersion", "v1", "kind", "Service",
                       "metadata", "name", name, "namespace", kube_namespace(graph), "labels",

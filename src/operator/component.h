@@ -16,6 +16,16 @@
 #define LABEL_COMPONENT_TYPE "nvidia.com/dynamo-component-type"
 #define LABEL_WORKER_HASH "nvidia.com/dynamo-worker-hash"
 
+#define COMPONENT_MAIN "main" /* the container */
+
+enum { COMPONENT_FRONTEND_PORT = 8000 };
+
+enum component_role {
+    COMPONENT_OTHER,
+    COMPONENT_FRONTEND,
+    COMPONENT_WORKER, /* the types "worker", "prefill" and "decode" */
+};
+
 enum startup_policy {
     STARTUP_IMMEDIATE,           /* pods start normally until a checkpoint exists */
     STARTUP_WAIT_FOR_CHECKPOINT, /* no pods are created before */
@@ -24,6 +34,7 @@ enum startup_policy {
 /* Texts and trees are borrowed from the DynamoGraphDeployment. */
 struct component {
     const char *name, *type; /* "VllmWorker"; "frontend", "worker", …, or "" */
+    enum component_role role;
     const json_t *spec;
     bool has_template; /* v1beta1: the spec contains a complete pod template */
     int replicas;
@@ -42,6 +53,20 @@ bool component_at(const json_t *graph, size_t position, struct component *ret);
 
 /* Returns the pod template for a normal start, without a restore, as a new tree. */
 json_t *component_template(const json_t *graph, const struct component *component);
+
+/* The same without the defaults of its role, volume claims and some rare settings: the template
+ * that Stasis made before it knew those. It must never change, because its hash finds the
+ * ReplicaSets of that time. */
+json_t *component_bare_template(const json_t *graph, const struct component *component);
+
+/* The main container of such a template. Borrowed. */
+json_t *component_main_container(const json_t *template);
+
+/* Appends a variable, unless the container has one of this name. */
+void component_add_variable(json_t *container, const char *name, const char *value);
+
+/* Returns metadata.ownerReferences for an object of the graph, as a new list. */
+json_t *graph_as_owner(const json_t *graph);
 
 /* Returns a hash of the template, which identifies a generation of pods: 8 hexadecimal digits. The
  * caller frees it. */

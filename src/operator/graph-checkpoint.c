@@ -89,10 +89,7 @@ static json_t *new_checkpoint(const json_t *graph, const struct component *compo
      * this graph, so it gets no owner. */
     if (!component->retains && !shared)
         (void)json_object_set_new(json_object_get(object, "metadata"), "ownerReferences",
-                                  json_build("[{ss ss ss ss sb}]", "apiVersion",
-                                             kube_text(graph, "apiVersion"), "kind",
-                                             "DynamoGraphDeployment", "name", kube_name(graph),
-                                             "uid", kube_uid(graph), "controller", 1));
+                                  graph_as_owner(graph));
     return object;
 }
 

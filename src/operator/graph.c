@@ -7,15 +7,25 @@
 #include "basic/cleanup.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "operator/component-volumes.h"
 #include "operator/component.h"
+#include "operator/generations.h"
 #include "operator/graph-checkpoint.h"
-#include "pods/shape.h"
+#include "operator/graph-restore.h"
+#include "operator/graph-warnings.h"
 #include "protocol/vocabulary.h"
 
 /* Annotation of a ReplicaSet: the snapshot that its pods restore; "": none. */
 #define ANNOTATION_RESTORES "nvidia.com/dynamo-checkpoint-id"
+/* Another one: the hash of its template as it was sent, with all that the restore needs. */
+#define ANNOTATION_TEMPLATE "nvidia.com/dynamo-template-hash"
+
+#define CONDITION_WARNINGS "Warnings"
 
 enum { LOOK_AGAIN_USEC = 5 * 1000000, REJECTED_USEC = 15 * 1000000 };
+
+/* The time in which frontends find a ready worker and load its tokenizer. */
+enum { DISCOVERY_SEC = 10 };
 
 const struct kube_resource dynamo_graphs = {"nvidia.com/v1alpha1", "dynamographdeployments"},
                            kube_replica_sets = {"apps/v1", "replicasets"},
@@ -34,9 +44,12 @@ struct graph_set *graph_set_read(const json_t *object)
                               .uid = text_copy(kube_uid(object)),
                               .component = text_copy(component),
                               .hash = text_copy(hash),
+                              .stands_for =
+                                  text_copy_or_null(kube_annotation(object, ANNOTATION_STANDS_FOR)),
                               .wanted = (int)kube_number(object, "spec", "replicas"),
                               .there = (int)kube_number(object, "status", "replicas"),
                               .ready = (int)kube_number(object, "status", "readyReplicas")};
+    set->fresh = set->ready - (int)kube_number(object, "status", "availableReplicas");
     return set;
 }
 
@@ -48,65 +61,23 @@ void graph_set_free(struct graph_set *set)
     free(set->uid);
     free(set->component);
     free(set->hash);
+    free(set->stands_for);
     free(set);
 }
 
-static const struct graph_set *find_set(const struct graph_facts *facts, const char *name)
+static json_t *new_set(const json_t *graph, const struct generation *generation,
+                       json_t *annotations, int replicas, const json_t *template)
 {
-    for (size_t i = 0; i < facts->set_count; i++) {
-        if (text_equal(facts->sets[i]->name, name))
-            return facts->sets[i];
-    }
-    return NULL;
-}
+    const struct component *component = &generation->component;
 
-/* Returns the template for new pods, which restores the checkpoint. If that is impossible, they
- * start normally, and the status shows the reason. */
-static json_t *template_with_restore(const struct component *component, const json_t *template,
-                                     const char *hash, const struct operator_settings *settings,
-                                     struct component_checkpoint *checkpoint)
-{
-    const char *const containers[] = {component->container, NULL};
-    const struct pod_shape shape = {.id = checkpoint->id,
-                                    .version = checkpoint->version,
-                                    .containers = containers,
-                                    .seccomp_profile = settings->seccomp_profile,
-                                    .claim = settings->claim,
-                                    .base_path = settings->base_path};
-    CLEANUP(error_done) struct error error = ERROR_INIT;
-    json_t *later = json_deep_copy(template);
-
-    /* The selector of a ReplicaSet contains this label, so that it selects only the pods of its
-     * own generation. */
-    (void)json_object_set_new(kube_get(later, "metadata", "labels"), LABEL_WORKER_HASH,
-                              json_string(hash));
-    if (checkpoint->ready && pod_shape_target(later, &shape, POD_START_ENTRYPOINT, &error) < 0) {
-        checkpoint->ready = false;
-        checkpoint->hopeless = true;
-        checkpoint->reason = text_copy(error.message);
-    }
-    /* The checkpoint is of this very template, so a difference is a changed ConfigMap or Secret.
-     * One that is shared by its identity has its id as name. */
-    if (checkpoint->ready && !component->reference &&
-        !text_equal(checkpoint->name, checkpoint->id) &&
-        !kube_annotation(later, ANNOTATION_TEMPLATE_CHECK))
-        (void)json_object_set_new(kube_get(later, "metadata", "annotations"),
-                                  ANNOTATION_TEMPLATE_CHECK, json_string("refuse"));
-    return later;
-}
-
-static json_t *new_set(const json_t *graph, const struct component *component, const char *name,
-                       const char *hash, const char *restores, int replicas, json_t *template)
-{
-    return json_build("{ss ss s{ss ss so s{ss} s[{ss ss ss ss sb}]} s{si s{s{ss ss ss}} so}}",
-                      "apiVersion", kube_replica_sets.api, "kind", "ReplicaSet", "metadata", "name",
-                      name, "namespace", kube_namespace(graph), "labels",
-                      component_labels(graph, component, hash), "annotations", ANNOTATION_RESTORES,
-                      restores, "ownerReferences", "apiVersion", kube_text(graph, "apiVersion"),
-                      "kind", "DynamoGraphDeployment", "name", kube_name(graph), "uid",
-                      kube_uid(graph), "controller", 1, "spec", "replicas", replicas, "selector",
-                      "matchLabels", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT,
-                      component->name, LABEL_WORKER_HASH, hash, "template", template);
+    return json_build(
+        "{ss ss s{ss ss so sO so} s{si si s{s{ss ss ss}} so}}", "apiVersion", kube_replica_sets.api,
+        "kind", "ReplicaSet", "metadata", "name", generation->name, "namespace",
+        kube_namespace(graph), "labels", component_labels(graph, component, generation->hash),
+        "annotations", annotations, "ownerReferences", graph_as_owner(graph), "spec", "replicas",
+        replicas, "minReadySeconds", component->role == COMPONENT_OTHER ? 0 : (int)DISCOVERY_SEC,
+        "selector", "matchLabels", LABEL_GRAPH, kube_name(graph), LABEL_COMPONENT, component->name,
+        LABEL_WORKER_HASH, generation->hash, "template", json_deep_copy(template));
 }
 
 /* A merge patch keeps members that it does not contain. So removed ones must be set to null, at all
@@ -127,14 +98,12 @@ static void null_removed_members(json_t *patch, json_t *old)
     }
 }
 
-static json_t *patch_template(const json_t *old, const json_t *wanted)
+/* The API server adds its default values again. */
+static json_t *patch_template(json_t *old, const json_t *wanted)
 {
-    static const char *const maps[] = {"labels", "annotations"};
     json_t *patch = json_deep_copy(wanted);
 
-    for (size_t i = 0; i < 2; i++)
-        null_removed_members(kube_get(patch, "metadata", maps[i]),
-                             kube_get(old, "metadata", maps[i]));
+    null_removed_members(patch, old);
     return patch;
 }
 
@@ -147,14 +116,32 @@ static void report_name_conflict(char **taken, const char *kind, const char *nam
                          kind, name);
 }
 
+static bool has_annotations(const json_t *object, json_t *annotations)
+{
+    const char *key;
+    json_t *value;
+
+    json_object_foreach(annotations, key, value)
+    {
+        if (!json_equal(kube_get(object, "metadata", "annotations", key), value))
+            return false;
+    }
+    return true;
+}
+
 /* Creates or updates the ReplicaSet of the current generation. Does not affect running pods. */
-static bool plan_set(struct plan *plan, const struct component *component, const char *name,
-                     const char *hash, const struct component_checkpoint *checkpoint, int replicas,
+static bool plan_set(struct plan *plan, const struct generation *generation,
+                     const struct component_checkpoint *checkpoint, int replicas,
                      const json_t *template, char **taken)
 {
     CLEANUP(free_ptr)
     char *restores = checkpoint->ready ? text_format("%s/%s", checkpoint->id, checkpoint->version)
                                        : text_copy("");
+    CLEANUP(free_ptr) char *hash = component_hash(template);
+    json_auto_t *annotations =
+        json_build("{ss ss ss*}", ANNOTATION_RESTORES, restores, ANNOTATION_TEMPLATE, hash,
+                   ANNOTATION_STANDS_FOR, generation->stands_for);
+    const char *name = generation->name;
     const json_t *there;
     json_t *patch;
 
@@ -162,8 +149,7 @@ static bool plan_set(struct plan *plan, const struct component *component, const
         return false;
     if (!there) {
         changes_create(plan->changes, &kube_replica_sets,
-                       new_set(plan->object, component, name, hash, restores, replicas,
-                               json_deep_copy(template)));
+                       new_set(plan->object, generation, annotations, replicas, template));
         return true;
     }
     if (!plan_owns(plan, there)) {
@@ -173,12 +159,12 @@ static bool plan_set(struct plan *plan, const struct component *component, const
     patch = json_object();
     if (kube_number(there, "spec", "replicas") != replicas)
         (void)json_object_set_new(patch, "spec", json_build("{si}", "replicas", replicas));
-    /* The annotation shows whether the template must change. The templates can't be compared,
+    /* The annotations show whether the template must change. The templates can't be compared,
      * because the API server adds default values to them. */
-    if (!text_equal(kube_annotation(there, ANNOTATION_RESTORES), restores)) {
-        json_auto_t *more = json_build(
-            "{s{s{ss}} s{so}}", "metadata", "annotations", ANNOTATION_RESTORES, restores, "spec",
-            "template", patch_template(kube_get(there, "spec", "template"), template));
+    if (!has_annotations(there, annotations)) {
+        json_auto_t *more =
+            json_build("{s{sO} s{so}}", "metadata", "annotations", annotations, "spec", "template",
+                       patch_template(kube_get(there, "spec", "template"), template));
 
         (void)json_object_update_recursive(patch, more);
     }
@@ -214,8 +200,8 @@ static bool is_service_current(const json_t *there, const json_t *wanted)
 static bool plan_service(struct plan *plan, const struct component *component,
                          const json_t *template, bool complete, char **taken)
 {
-    CLEANUP(free_ptr) char *name = component_object_name(plan->object, component, NULL);
     json_auto_t *service = component_service(plan->object, component, template);
+    const char *name = kube_name(service);
     const json_t *there;
 
     if (!service)
@@ -223,11 +209,8 @@ static bool plan_service(struct plan *plan, const struct component *component,
     if (!plan_lookup(plan, &kube_services, name, &there))
         return false;
     if (!there) {
-        (void)json_object_set_new(
-            json_object_get(service, "metadata"), "ownerReferences",
-            json_build("[{ss ss ss ss sb}]", "apiVersion", kube_text(plan->object, "apiVersion"),
-                       "kind", "DynamoGraphDeployment", "name", kube_name(plan->object), "uid",
-                       kube_uid(plan->object), "controller", 1));
+        (void)json_object_set_new(json_object_get(service, "metadata"), "ownerReferences",
+                                  graph_as_owner(plan->object));
         changes_create(plan->changes, &kube_services, json_incref(service));
     } else if (!plan_owns(plan, there)) {
         report_name_conflict(taken, "Service", name);
@@ -261,16 +244,17 @@ static void plan_earlier_sets(struct plan *plan, const struct component *compone
 }
 
 /* Adds a component to the status. */
-static void add_status(json_t *status, const struct component *component, const char *name,
-                       const struct component_checkpoint *checkpoint,
-                       const struct graph_facts *facts, const char *taken)
+static void add_status(json_t *status, const struct generation *generation,
+                       const struct component_checkpoint *checkpoint, const char *taken)
 {
-    const struct graph_set *now = find_set(facts, name);
+    const struct component *component = &generation->component;
+    const struct graph_set *now = generation->set;
 
     (void)json_object_set_new(json_object_get(status, "services"), component->name,
                               json_build("{ss ss si si ss*}", "componentKind", "ReplicaSet",
-                                         "componentName", name, "replicas", now ? now->there : 0,
-                                         "readyReplicas", now ? now->ready : 0, "message", taken));
+                                         "componentName", generation->name, "replicas",
+                                         now ? now->there : 0, "readyReplicas",
+                                         now ? now->ready : 0, "message", taken));
     if (component->checkpoints)
         (void)json_object_set_new(
             json_object_get(status, "checkpoints"), component->name,
@@ -279,34 +263,32 @@ static void add_status(json_t *status, const struct component *component, const 
                        "message", checkpoint->reason ? checkpoint->reason : ""));
 }
 
-static bool plan_component(struct plan *plan, const struct component *component,
-                           const struct graph_facts *facts, json_t *status, bool *ret_ready)
+static bool plan_component(struct plan *plan, const struct generation *generation,
+                           const struct operator_settings *settings, json_t *status,
+                           bool *ret_ready)
 {
-    json_auto_t *template = component_template(plan->object, component), *later = NULL;
-    CLEANUP(free_ptr) char *hash = component_hash(template);
-    CLEANUP(free_ptr) char *name = component_object_name(plan->object, component, hash);
+    const struct component *component = &generation->component;
+    json_auto_t *later = NULL;
     CLEANUP(free_ptr) char *taken = NULL;
     CLEANUP(component_checkpoint_done)
     struct component_checkpoint checkpoint = COMPONENT_CHECKPOINT_INIT;
-    const struct graph_set *now = find_set(facts, name);
-    bool complete = now && now->ready >= component->replicas;
+    const struct graph_set *now = generation->set;
+    bool complete = generation_is_complete(generation);
     int replicas = component->replicas;
 
     if (component->checkpoints &&
-        !component_checkpoint_find(plan, component, template, hash, facts->settings, &checkpoint))
+        !component_checkpoint_find(plan, component, generation->template, generation->hash,
+                                   settings, &checkpoint))
         return false;
-    later = template_with_restore(component, template, hash, facts->settings, &checkpoint);
+    later = generation_pod_template(generation, settings, &checkpoint);
     /* Do not remove pods that are already running, for example if the policy was changed later. */
     if (component->startup == STARTUP_WAIT_FOR_CHECKPOINT && component->checkpoints &&
         !checkpoint.ready && !checkpoint.hopeless && (!now || now->wanted == 0))
         replicas = 0;
-    if (!plan_set(plan, component, name, hash, &checkpoint, replicas, later, &taken) ||
-        !plan_service(plan, component, template, complete, &taken))
+    if (!plan_set(plan, generation, &checkpoint, replicas, later, &taken) ||
+        !plan_service(plan, component, generation->template, complete, &taken))
         return false;
-    /* The old pods serve requests until all new ones are ready. */
-    if (complete)
-        plan_earlier_sets(plan, component, name, facts);
-    add_status(status, component, name, &checkpoint, facts, taken);
+    add_status(status, generation, &checkpoint, taken);
     *ret_ready &= !taken && complete;
     /* The controller for this type does not follow DynamoCheckpoints, so look again after a
      * while. */
@@ -335,32 +317,40 @@ static void plan_removed_components(struct plan *plan, const struct graph_facts 
 }
 
 /* lastTransitionTime changes only together with the status of the condition. */
-static json_t *ready_condition(const struct plan *plan, bool ready, const char *reason,
-                               const char *message)
+static json_t *graph_condition(const struct plan *plan, const char *type, bool is_true,
+                               const char *reason, const char *message)
 {
-    const json_t *was = kube_condition(plan->object, "Ready");
-    const char *value = ready ? "True" : "False", *since = kube_text(was, "lastTransitionTime");
+    const json_t *was = kube_condition(plan->object, type);
+    const char *value = is_true ? "True" : "False", *since = kube_text(was, "lastTransitionTime");
     CLEANUP(free_ptr)
     char *now = since && text_equal(kube_text(was, "status"), value) ? text_copy(since)
                                                                      : kube_time(plan->now_usec);
 
-    return json_build("[{ss ss ss ss ss}]", "type", "Ready", "status", value, "reason", reason,
+    return json_build("{ss ss ss ss ss}", "type", type, "status", value, "reason", reason,
                       "message", message, "lastTransitionTime", now);
 }
 
-static void finish_status(struct plan *plan, json_t *status, bool ready)
+/* `warnings` may be NULL. */
+static void finish_status(struct plan *plan, json_t *status, bool ready, const char *warnings)
 {
     json_t *was = json_object_get(plan->object, "status");
+    const char *warned = kube_text(kube_condition(plan->object, CONDITION_WARNINGS), "message");
 
     (void)json_object_set_new(status, "state", json_string(ready ? "successful" : "pending"));
     (void)json_object_set_new(
         status, "conditions",
-        ready_condition(plan, ready, ready ? "AllPodsReady" : "PodsNotReady", ""));
+        json_build(
+            "[oo*]",
+            graph_condition(plan, "Ready", ready, ready ? "AllPodsReady" : "PodsNotReady", ""),
+            warnings ? graph_condition(plan, CONDITION_WARNINGS, true, "GraphWarning", warnings)
+                     : NULL));
     /* Without this check, each update of the status would cause another reconciliation. */
     if (json_equal(status, was))
         return;
     null_removed_members(status, was);
     changes_status(plan->changes, &dynamo_graphs, plan->object, json_incref(status));
+    if (warnings && !text_equal(warnings, warned))
+        changes_event(plan->changes, plan->object, KUBE_EVENT_WARNING, "GraphWarning", warnings);
 }
 
 /* Reports that Kubernetes has rejected a change of the last plan. Later changes were not tried. */
@@ -373,15 +363,16 @@ static void report_refusal(struct plan *plan)
     if (text_equal(kube_text(kube_condition(plan->object, "Ready"), "message"), message))
         return;
     changes_status(plan->changes, &dynamo_graphs, plan->object,
-                   json_build("{ss so}", "state", "pending", "conditions",
-                              ready_condition(plan, false, "Rejected", message)));
+                   json_build("{ss s[o]}", "state", "pending", "conditions",
+                              graph_condition(plan, "Ready", false, "Rejected", message)));
     changes_event(plan->changes, plan->object, KUBE_EVENT_WARNING, "Rejected", message);
 }
 
 void graph_plan(struct plan *plan, const struct graph_facts *facts)
 {
     json_auto_t *status = json_build("{s{} s{}}", "services", "checkpoints");
-    struct component component;
+    CLEANUP(generations_done) struct generations generations = {0};
+    CLEANUP(free_ptr) char *warnings = NULL;
     bool ready = true;
 
     /* Nothing to clean up: Kubernetes deletes the objects that the graph owns. */
@@ -391,10 +382,19 @@ void graph_plan(struct plan *plan, const struct graph_facts *facts)
         report_refusal(plan);
         return;
     }
-    for (size_t i = 0; component_at(plan->object, i, &component); i++) {
-        if (!plan_component(plan, &component, facts, status, &ready))
+    if (!graph_plan_claims(plan))
+        return;
+    generations_choose(plan->object, facts, &generations);
+    for (size_t i = 0; i < generations.count; i++) {
+        const struct generation *generation = &generations.list[i];
+
+        if (!plan_component(plan, generation, facts->settings, status, &ready))
             return;
+        if (generation_has_taken_over(&generations, generation))
+            plan_earlier_sets(plan, &generation->component, generation->name, facts);
     }
-    plan_removed_components(plan, facts);
-    finish_status(plan, status, ready);
+    if (!generations_await_workers(&generations))
+        plan_removed_components(plan, facts);
+    warnings = graph_warnings(plan->object, &generations);
+    finish_status(plan, status, ready, warnings);
 }

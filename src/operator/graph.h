@@ -5,7 +5,7 @@
  *
  * Each generation of a component's pods has its own ReplicaSet. When its checkpoint is ready, only
  * the pod template of the ReplicaSet changes. So running pods are not restarted, and new ones are
- * restored. The pods of the previous generation are removed when all pods of the new one are ready.
+ * restored. The pods of the previous generation are removed when the new one has taken over.
  */
 #pragma once
 
@@ -21,7 +21,9 @@ extern const struct kube_resource dynamo_graphs, kube_replica_sets, kube_service
 /* What the cache stores of a ReplicaSet. */
 struct graph_set {
     char *name, *uid, *component, *hash;
+    char *stands_for;         /* see generations.h; may be NULL */
     int wanted, there, ready; /* numbers of pods */
+    int fresh;                /* of the ready ones: those that became ready a moment ago */
 };
 
 struct graph_facts {

@@ -19,10 +19,12 @@ static const struct setting_key keys[] = {
     {"listenAddr", SETTING_TEXT, AT(listen_address), NULL},
     {"graphs.enabled", SETTING_FLAG, AT(graphs), NULL},
     {"podSnapshots.enabled", SETTING_FLAG, AT(snapshots), NULL},
+    {"openshift.enabled", SETTING_FLAG, AT(openshift), NULL},
     {"checkpoint.enabled", SETTING_FLAG, AT(enabled), NULL},
     {"checkpoint.shareByIdentity", SETTING_FLAG, AT(share_by_identity), NULL},
     {"checkpoint.seccomp.disabled", SETTING_FLAG, AT(no_seccomp), NULL},
     {"checkpoint.seccomp.profile", SETTING_TEXT, AT(seccomp_profile), NULL},
+    {"checkpoint.agentImage", SETTING_TEXT, AT(agent_image), NULL},
     {"checkpoint.gpuLibraryImage", SETTING_TEXT, AT(gpu_library_image), NULL},
     {"checkpoint.readyForCheckpointFilePath", SETTING_OTHER, 0, NULL},
     {"checkpoint.cleanupImage", SETTING_TEXT, AT(cleanup_image), NULL},
@@ -64,8 +66,7 @@ static int check_operator_settings(const struct operator_settings *settings, str
 
 int operator_settings_read(const char *path, struct operator_settings *ret, struct error *error)
 {
-    struct operator_settings settings = {.seccomp_profile =
-                                             text_copy("profiles/block-iouring.json"),
+    struct operator_settings settings = {.seccomp_profile = text_copy(OPERATOR_SECCOMP_DEFAULT),
                                          .listen_address = text_copy(":8081"),
                                          .base_path = text_copy(STORAGE_DIRECTORY),
                                          .claim_mode = text_copy("ReadWriteMany"),
@@ -82,7 +83,9 @@ int operator_settings_read(const char *path, struct operator_settings *ret, stru
         operator_settings_done(&settings);
         return r;
     }
-    if (settings.no_seccomp) {
+    /* OpenShift's default constraints allow no profile of the node. */
+    if (settings.no_seccomp ||
+        (settings.openshift && text_equal(settings.seccomp_profile, OPERATOR_SECCOMP_DEFAULT))) {
         free(settings.seccomp_profile);
         settings.seccomp_profile = NULL;
     }
@@ -90,11 +93,26 @@ int operator_settings_read(const char *path, struct operator_settings *ret, stru
     return 0;
 }
 
+struct pod_shape operator_pod_shape(const struct operator_settings *settings, const char *id,
+                                    const char *version, const char *const *containers)
+{
+    return (struct pod_shape){.id = id,
+                              .version = version,
+                              .containers = containers,
+                              .seccomp_profile = settings->seccomp_profile,
+                              .gpu_library_image = settings->gpu_library_image,
+                              .agent_image = settings->agent_image,
+                              .assigns_users = settings->openshift,
+                              .claim = settings->claim,
+                              .base_path = settings->base_path};
+}
+
 void operator_settings_done(struct operator_settings *settings)
 {
     free(settings->namespace);
     free(settings->listen_address);
     free(settings->seccomp_profile);
+    free(settings->agent_image);
     free(settings->gpu_library_image);
     free(settings->claim);
     free(settings->base_path);

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "basic/error.h"
+#include "pods/shape.h"
 
 struct operator_settings {
     bool enabled;           /* process DynamoCheckpoints */
@@ -16,6 +17,8 @@ struct operator_settings {
     char *listen_address;   /* for health checks and metrics; may be NULL */
     char *seccomp_profile;  /* for pods of a checkpoint or restore; may be NULL */
     bool no_seccomp;
+    bool openshift;    /* the cluster assigns the user ids of containers */
+    char *agent_image; /* with the entry point for restored pods; NULL: they need placeholders */
     char *gpu_library_image; /* image of the agent, with the library for GPU memory; may be NULL */
 
     /* The volume claim with the snapshots and its mount path, if pods mount it themselves
@@ -30,8 +33,13 @@ struct operator_settings {
     char *cleanup_pod; /* further members of the pod's spec, in JSON; or NULL */
 };
 
+#define OPERATOR_SECCOMP_DEFAULT "profiles/block-iouring.json"
 #define OPERATOR_CONFIG_DEFAULT "/etc/snapshot-operator/config.yaml"
 
 /* Reads the file at `path`, or if NULL the default file, if it exists. "operator-config" */
 int operator_settings_read(const char *path, struct operator_settings *ret, struct error *error);
 void operator_settings_done(struct operator_settings *settings);
+
+/* Returns how the pods of a snapshot are prepared. It borrows all texts. */
+struct pod_shape operator_pod_shape(const struct operator_settings *settings, const char *id,
+                                    const char *version, const char *const *containers);

@@ -68,13 +68,7 @@ static json_t *make_job(const json_t *object, const struct operator_settings *se
     CLEANUP(free_ptr) char *id = text_format(POD_SNAPSHOT_ID "%s", kube_uid(object));
     const char *container = json_string_value(json_array_get(target_containers(object), 0));
     const char *const containers[] = {container ? container : "main", NULL};
-    const struct pod_shape shape = {.id = id,
-                                    .version = "1",
-                                    .containers = containers,
-                                    .seccomp_profile = settings->seccomp_profile,
-                                    .gpu_library_image = settings->gpu_library_image,
-                                    .claim = settings->claim,
-                                    .base_path = settings->base_path};
+    const struct pod_shape shape = operator_pod_shape(settings, id, "1", containers);
     json_auto_t *template = json_deep_copy(kube_get(object, "spec", "podTemplate"));
     json_t *job;
 

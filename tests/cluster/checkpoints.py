@@ -250,6 +250,9 @@ def test_graph_that_waits(cluster, installed):
     """With WaitForCheckpoint there are no pods until they can be restored; a Service finds them"""
     text = GRAPH.read_text().replace("name: my-llm", "name: waits").replace(
         "mode: auto", "startupPolicy: WaitForCheckpoint").replace(
+        "spec:\n  services:\n    VllmWorker:\n",
+        "spec:\n  pvcs: [{name: models, create: true, size: 1Gi, volumeAccessMode: ReadWriteMany}]\n"
+        "  services:\n    VllmWorker:\n      volumeMounts: [{name: models, mountPoint: /models}]\n").replace(
         "mainContainer:\n", "mainContainer:\n          ports: [{containerPort: 8000}]\n").replace(
         f"image: {DYNAMO}\n", f"image: {DYNAMO}\n          imagePullPolicy: Never\n")
     cluster.apply(text, NAMESPACE)
@@ -259,6 +262,9 @@ def test_graph_that_waits(cluster, installed):
     worker, = pods_of(cluster, "waits")
     log = wait_log(cluster, worker, "running ", NAMESPACE)
     expect("loaded" not in log, f"no cold start in {log!r}")
+    cluster.exec(worker, "touch", "/models/mine", namespace=NAMESPACE)
+    volume = cluster.get("pv", cluster.get("pvc", "models", NAMESPACE)["spec"]["volumeName"])
+    expect(pathlib.Path(volume["spec"]["hostPath"]["path"], "mine").exists(), "the graph's claim at /models")
     owned = [one["spec"] for one in cluster.list("services", NAMESPACE)
              if one["metadata"].get("ownerReferences", [{}])[0].get("name") == "waits"]
     expect([one["ports"][0]["port"] for one in owned] == [8000], f"a Service with the port, seen {owned}")

@@ -160,7 +160,8 @@ class Product:
 
     def store(self):
         """Where the snapshots are, as this machine sees it."""
-        claim = self.cluster.list("pvc", self.namespace)[0]["spec"]["volumeName"]
+        claim = next(one["spec"]["volumeName"] for one in self.cluster.list("pvc", self.namespace)
+                     if "ownerReferences" not in one["metadata"])
         volume = self.cluster.get("pv", claim)
         return pathlib.Path(volume["spec"]["hostPath"]["path"])
 

@@ -247,6 +247,24 @@ void fake_server_merge(struct fake_server *server, const char *collection, const
     json_decref(patch);
 }
 
+void fake_object_note_writer(const struct fake_server *server, json_t *json, const char *manager)
+{
+    json_t *writers = kube_member(json_object_get(json, "metadata"), "managedFields", json_array);
+    CLEANUP(free_ptr) char *now = kube_time(loop_date(server->loop));
+
+    if (!kube_find(writers, "manager", manager))
+        (void)json_array_append_new(
+            writers, json_pack("{ss ss}", "manager", manager, "subresource", "status"));
+    (void)json_object_set_new(kube_find(writers, "manager", manager), "time", json_string(now));
+}
+
+void fake_server_write_status(struct fake_server *server, const char *collection, const char *name,
+                              const char *manager, json_t *status)
+{
+    fake_object_note_writer(server, fake_object_find(server, collection, name)->json, manager);
+    fake_server_merge(server, collection, name, json_pack("{so}", "status", status));
+}
+
 void fake_server_put(struct fake_server *server, const char *collection, const char *name,
                      const char *data)
 {

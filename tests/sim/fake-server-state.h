@@ -66,6 +66,9 @@ void fake_object_remove(struct fake_server *server, struct object *object);
 /* A strategic merge patch. */
 void fake_object_merge(json_t *into, const json_t *patch);
 
+/* Records in metadata.managedFields who has written the status, and when. */
+void fake_object_note_writer(const struct fake_server *server, json_t *json, const char *manager);
+
 /* Gives an object that was changed a new version, and adds the change to the history. */
 void fake_object_stamp(struct fake_server *server, json_t *json);
 void fake_object_record(struct fake_server *server, const char *collection, const char *type,

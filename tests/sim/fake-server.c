@@ -279,6 +279,9 @@ static json_t *carry_out(struct exchange *exchange, int *ret_status)
         if (text_equal(exchange->method, "PUT"))
             (void)json_object_clear(object->json);
         fake_object_merge(object->json, body);
+        /* Only objects with another writer have the list. The others stay small. */
+        if (kube_get(body, "status") && kube_get(object->json, "metadata", "managedFields"))
+            fake_object_note_writer(server, object->json, "stasis");
         fake_object_stamp(server, object->json);
         fake_object_record(server, exchange->collection, "MODIFIED", object->json);
         result = json_incref(object->json);

@@ -53,6 +53,10 @@ void fake_server_put(struct fake_server *server, const char *collection, const c
 void fake_server_merge(struct fake_server *server, const char *collection, const char *name,
                        json_t *patch);
 
+/* Another program, `manager`, merges `status` into an object that exists. Owns it from now on. */
+void fake_server_write_status(struct fake_server *server, const char *collection, const char *name,
+                              const char *manager, json_t *status);
+
 /* The number of objects in a collection, and one of them by its position or name (borrowed). */
 size_t fake_server_count(const struct fake_server *server, const char *collection);
 const json_t *fake_server_object(const struct fake_server *server, const char *collection,

@@ -29,6 +29,11 @@ test('sim-operator',
     dependencies: [operator, basic, loop, kube]),
   args: ['1', (100 / sim_share).to_string()], suite: 'sim', timeout: 300)
 
+test('sim-two-operators',
+  executable('sim-two-operators', 'sim-two-operators.c', 'worlds.c', link_with: fake_server,
+    dependencies: [operator, basic, loop, kube]),
+  args: ['1', (40 / sim_share).to_string()], suite: 'sim', timeout: 300)
+
 test('sim-snapshots',
   executable('sim-snapshots', 'sim-snapshots.c', 'worlds.c', link_with: fake_server,
     dependencies: [operator, basic, loop, kube]),

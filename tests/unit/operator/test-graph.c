@@ -274,6 +274,38 @@ static void knows_only(struct bench *bench, const struct kube_resource *resource
     lookup_answer(lookups_find(bench->plan.lookups, resource, kube_name(object)), object);
 }
 
+/* The pods get the entry point of the current agent, and lose it with their checkpoint. */
+static void test_entry_point(void **state)
+{
+    struct bench *bench = *state;
+    const json_t *spec;
+    json_t *set;
+
+    bench->settings.agent_image = (char *)"agent:1";
+    bench->settings.seccomp_profile = (char *)OPERATOR_SECCOMP_DEFAULT;
+    (void)json_object_set_new(worker(bench), "componentType", json_string("worker"));
+    (void)json_object_set_new(kube_get(worker(bench), "checkpoint"), "checkpointRef",
+                              json_string("one"));
+    knows_checkpoint(bench, "one", "Ready");
+    make_plan(bench);
+    set = json_deep_copy(planned(bench, "create replicasets/"));
+    assert_null(kube_get(set, "spec", "template", "spec", "securityContext"));
+    assert_int_equal(kube_number(container_of(set), "startupProbe", "failureThreshold"), 7200);
+    knows_only(bench, &kube_replica_sets, set);
+    knows_checkpoint(bench, "one", "Ready");
+    make_plan(bench);
+    assert_null(planned(bench, "patch replicasets/"));
+    bench->settings.agent_image = (char *)"agent:2";
+    make_plan(bench);
+    spec = kube_get(planned(bench, "patch replicasets/"), "spec", "template", "spec");
+    assert_non_null(kube_find(kube_get(spec, "initContainers"), "image", "agent:2"));
+    knows_only(bench, &kube_replica_sets, set);
+    make_plan(bench);
+    spec = kube_get(planned(bench, "patch replicasets/"), "spec", "template", "spec");
+    assert_true(json_is_null(json_object_get(spec, "initContainers")));
+    json_decref(set);
+}
+
 /* Two generations: an old one, and that of the template now. The caller frees now->name. */
 static void has_generations(struct bench *bench, const struct graph_set *old, struct graph_set *now)
 {
@@ -484,6 +516,26 @@ static void test_rejected(void **state)
     assert_true(bench->plan.again_usec > 0);
 }
 
+/* A claim is created if the graph asks for it, and a warning is recorded once. */
+static void test_claims_and_warnings(void **state)
+{
+    struct bench *bench = *state;
+    const json_t *claim;
+
+    (void)json_object_set_new(kube_get(bench->object, "spec"), "pvcs",
+                              json_pack("[{ss} {ss sb ss}]", "name", "there", "name", "models",
+                                        "create", 1, "size", "5Gi"));
+    make_plan(bench);
+    claim = planned(bench, "create persistentvolumeclaims/");
+    assert_string_equal(kube_name(claim), "models");
+    assert_string_equal(kube_text(claim, "spec", "resources", "requests", "storage"), "5Gi");
+    assert_non_null(planned(bench, "GraphWarning event"));
+    (void)json_object_set(bench->object, "status", kube_get(planned(bench, "status "), "status"));
+    assert_true(kube_condition_is_true(bench->object, "Warnings"));
+    make_plan(bench);
+    assert_null(planned(bench, "GraphWarning event"));
+}
+
 /* v1beta1, and a frontend: it has a Service. */
 static void test_components(void **state)
 {
@@ -525,6 +577,8 @@ int main(void)
                                        CASE(test_rejected),
                                        CASE(test_earlier_checkpoint),
                                        CASE(test_earlier_checkpoint_stays),
+                                       CASE(test_claims_and_warnings),
+                                       CASE(test_entry_point),
                                        CASE(test_changed_port)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -32,6 +32,13 @@ static void test_defaults(void **state)
     assert_string_equal(settings.base_path, "/checkpoints");
     assert_string_equal(settings.seccomp_profile, "profiles/block-iouring.json");
     operator_settings_done(&settings);
+    assert_int_equal(read_text("openshift:\n  enabled: true\ncheckpoint:\n  agentImage: \"\"\n",
+                               &settings, NULL),
+                     0);
+    assert_null(settings.seccomp_profile);
+    assert_null(settings.agent_image);
+    assert_true(operator_pod_shape(&settings, "id", NULL, NULL).assigns_users);
+    operator_settings_done(&settings);
 }
 
 /* The blocks that the documents of ChReK and Dynamo Snapshot print. */
