@@ -54,7 +54,47 @@ daemonset:
   podLabels: {}
   podAnnotations: {}
   affinity: {}
-  priorityClassName: ""
+  # So that a full node has room for its agent, and does not evict it. "": none.
+  priorityClassName: system-cluster-critical
+
+# Makes the checkpoints that DynamoCheckpoints describe (docs/operator.md).
+operator:
+  enabled: false
+  # Of several, one works and another takes over from it.
+  replicas: 1
+  resources:
+    limits:
+      memory: 128Mi
+    requests:
+      cpu: 10m
+      memory: 32Mi
+  nodeSelector: {}
+  tolerations: []
+  crds:
+    # false: they are there already. Those of somebody else are left alone anyway.
+    install: true
+  # DynamoGraphDeployments are run, too. Only where Dynamo's own operator is not.
+  graphs:
+    enabled: false
+  # PodSnapshots, SnapshotJobs, and pods that are restored from them. Not where NVIDIA's standalone
+  # Snapshot is.
+  podSnapshots:
+    enabled: false
+  # As in the configuration of Dynamo's operator.
+  checkpoint:
+    enabled: true
+    # As in ChReK: a checkpoint is named by the hash of its identity, and graphs share it.
+    shareByIdentity: true
+    # Pods with GPUs that are saved get the library for device memory from this image (docs/operator.md).
+    # Not given: the agent's. "": they are saved without it.
+    # gpuLibraryImage: ""
+    # Restored pods get their entry point from this image. Not given: the agent's. "": they need
+    # placeholder images.
+    # agentImage: ""
+
+# operator.checkpoint in the form of ChReK's guide. With checkpoint.enabled, it turns on the operator
+# and its graphs, unless Dynamo's own operator is installed.
+dynamo-operator: {}
 
 runtime:
   # containerd or crio

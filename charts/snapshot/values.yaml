@@ -54,7 +54,8 @@ daemonset:
   podLabels: {}
   podAnnotations: {}
   affinity: {}
-  priorityClassName: ""
+  # So that a full node has room for its agent, and does not evict it. "": none.
+  priorityClassName: system-cluster-critical
 
 # Makes the checkpoints that DynamoCheckpoints describe (docs/operator.md).
 operator:
@@ -85,6 +86,9 @@ operator:
     # Pods with GPUs that are saved get the library for device memory from this image (docs/operator.md).
     # Not given: the agent's. "": they are saved without it.
     # gpuLibraryImage: ""
+    # Restored pods get their entry point from this image. Not given: the agent's. "": they need
+    # placeholder images.
+    # agentImage: ""
 
 runtime:
   # containerd or crio

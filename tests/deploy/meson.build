@@ -3,6 +3,8 @@
 # (buildah, root).
 test('charts', python, args: [harness, files('charts.py')], depends: snapshot_agent,
   suite: 'deploy', protocol: 'tap', timeout: 300)
+test('operator in charts', python, args: [harness, files('operator_charts.py')], depends: snapshot_operator,
+  suite: 'deploy', protocol: 'tap', timeout: 300)
 metrics_page = executable('metrics-page', 'metrics-page.c', dependencies: [agent, basic])
 test('metrics', python, args: [harness, files('metrics.py')], depends: metrics_page,
   suite: 'deploy', protocol: 'tap', timeout: 300)

@@ -54,9 +54,51 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
+{{- /* Not empty where Dynamo's own operator is installed: no other has this kind. */ -}}
+{{- define "stasis.has-dynamo" -}}
+{{- range list "v1alpha1" "v1beta1" -}}
+{{- if $.Capabilities.APIVersions.Has (printf "nvidia.com/%s/DynamoComponentDeployment" .) -}}
+true
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* The values `operator` as they apply, in YAML. Those of an older release may lack keys. ChReK's
+     guide has the section `checkpoint` below dynamo-operator, for the chart of Dynamo's platform.
+     Without that platform, our operator does its work. */ -}}
+{{- define "stasis.operator-values" -}}
+{{- $chrek := eq .Chart.Name "chrek" -}}
+{{- $values := dict "enabled" false "replicas" 1 "resources" dict "crds" (dict "install" true) "graphs" (dict "enabled" false) "podSnapshots" (dict "enabled" (not $chrek)) "checkpoint" (dict "shareByIdentity" $chrek) -}}
+{{- $values = mergeOverwrite $values (deepCopy (default dict .Values.operator)) -}}
+{{- with get (default dict (index .Values "dynamo-operator")) "checkpoint" -}}
+{{- $values = mergeOverwrite $values (dict "checkpoint" (deepCopy .)) -}}
+{{- if and .enabled (not (include "stasis.has-dynamo" $)) -}}
+{{- $values = mergeOverwrite $values (dict "enabled" true "graphs" (dict "enabled" true)) -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $values -}}
+{{- end -}}
+
+{{- /* Of the containers that run snapshot-operator. */ -}}
+{{- define "stasis.operator-security" -}}
+{{- if not .Values.openshift.enabled -}}
+{{- /* OpenShift assigns them, and refuses others. */ -}}
+runAsUser: 65534
+runAsGroup: 65534
+{{ end -}}
+runAsNonRoot: true
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities:
+  drop: [ALL]
+seccompProfile:
+  type: RuntimeDefault
+{{- end -}}
+
 {{- /* Members of a pod that let it run where the operator runs. */ -}}
 {{- define "stasis.operator-pod" -}}
-{{- dict "imagePullSecrets" .Values.daemonset.imagePullSecrets "nodeSelector" .Values.operator.nodeSelector "tolerations" .Values.operator.tolerations | toYaml -}}
+{{- $operator := include "stasis.operator-values" . | fromYaml -}}
+{{- dict "imagePullSecrets" .Values.daemonset.imagePullSecrets "nodeSelector" $operator.nodeSelector "tolerations" $operator.tolerations | toYaml -}}
 {{- end -}}
 
 {{- define "stasis.retention-selector" -}}
@@ -117,10 +159,10 @@ true
 {{- end -}}
 {{- end -}}
 
-{{- /* Whether the operator handles PodSnapshots: "true" or "". Values of an older release may lack the
-     key. */ -}}
+{{- /* Whether the operator handles PodSnapshots: "true" or "". */ -}}
 {{- define "stasis.pod-snapshots" -}}
-{{- if and .Values.operator .Values.operator.enabled (dig "podSnapshots" "enabled" true .Values.operator) -}}
+{{- $operator := include "stasis.operator-values" . | fromYaml -}}
+{{- if and $operator.enabled $operator.podSnapshots.enabled -}}
 true
 {{- end -}}
 {{- end -}}

@@ -1,12 +1,13 @@
 {{- /* As templates, so that an upgrade of the chart upgrades them. One that somebody else has
      installed, Dynamo's platform say, is theirs. */ -}}
-{{- if and .Values.operator .Values.operator.enabled .Values.operator.crds.install }}
+{{- $operator := include "stasis.operator-values" . | fromYaml -}}
+{{- if and $operator.enabled $operator.crds.install }}
 {{- range $path, $content := .Files.Glob "files/*.yaml" }}
 {{- $wanted := fromYaml (toString $content) }}
 {{- $kind := $wanted.spec.names.kind }}
 {{- $used := eq $kind "DynamoCheckpoint" }}
 {{- if eq $kind "DynamoGraphDeployment" }}
-{{- $used = $.Values.operator.graphs.enabled }}
+{{- $used = $operator.graphs.enabled }}
 {{- else if not $used }}
 {{- $used = include "stasis.pod-snapshots" $ }}
 {{- end }}

@@ -241,3 +241,22 @@ spec:
             path: {{ .Values.kubelet.directory }}/seccomp
             type: DirectoryOrCreate
         {{- end }}
+{{- if and (hasPrefix "system-" (default "" .Values.daemonset.priorityClassName)) (or (contains "gke" .Capabilities.KubeVersion.Version) (.Capabilities.APIVersions.Has "networking.gke.io/v1")) }}
+---
+# GKE admits pods of this class only to a namespace that has a quota for it.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: {{ include "stasis.agent" . }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "stasis.labels" . | nindent 4 }}
+spec:
+  hard:
+    pods: 100k
+  scopeSelector:
+    matchExpressions:
+      - scopeName: PriorityClass
+        operator: In
+        values: [{{ .Values.daemonset.priorityClassName }}]
+{{- end }}

@@ -1,7 +1,8 @@
-{{- if and .Values.operator .Values.operator.enabled -}}
+{{- $operator := include "stasis.operator-values" . | fromYaml -}}
+{{- if $operator.enabled -}}
 {{- $name := include "stasis.operator" . -}}
 {{- $restricted := .Values.rbac.namespaceRestricted -}}
-{{- $checkpoint := deepCopy .Values.operator.checkpoint -}}
+{{- $checkpoint := deepCopy $operator.checkpoint -}}
 {{- if and (eq .Values.storage.accessMode "podMount") (not (dig "storage" "pvc" "pvcName" "" $checkpoint)) -}}
 {{- /* Pods mount the claim themselves. */ -}}
 {{- $claim := dict "pvcName" .Values.storage.pvc.name "basePath" .Values.storage.pvc.basePath -}}
@@ -9,12 +10,12 @@
 {{- end -}}
 {{- /* Jobs that delete snapshots. The operator's nodes have the image. The volume may only be
      available on the agent's nodes. */ -}}
-{{- $tolerations := concat (default list .Values.operator.tolerations) (default list .Values.daemonset.tolerations) | uniq -}}
+{{- $tolerations := concat (default list $operator.tolerations) (default list .Values.daemonset.tolerations) | uniq -}}
 {{- $pod := set (include "stasis.operator-pod" . | fromYaml) "tolerations" $tolerations -}}
 {{- $claim := dig "storage" "pvc" "pvcName" .Values.storage.pvc.name $checkpoint -}}
 {{- $checkpoint = mergeOverwrite (dict "cleanupImage" (include "stasis.image" .) "cleanupPvcName" $claim "cleanupPod" (toJson $pod)) $checkpoint -}}
-{{- /* Pods that are saved run beside an agent: its image is on their node. */ -}}
-{{- $checkpoint = mergeOverwrite (dict "gpuLibraryImage" (include "stasis.image" .)) $checkpoint -}}
+{{- /* Pods that are saved or restored run beside an agent: its image is on their node. */ -}}
+{{- $checkpoint = mergeOverwrite (dict "gpuLibraryImage" (include "stasis.image" .) "agentImage" (include "stasis.image" .)) $checkpoint -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -29,7 +30,9 @@ data:
     namespace: {{ .Release.Namespace }}
     {{- end }}
     graphs:
-      enabled: {{ .Values.operator.graphs.enabled }}
+      enabled: {{ $operator.graphs.enabled }}
+    openshift:
+      enabled: {{ .Values.openshift.enabled }}
     podSnapshots:
       enabled: {{ eq (include "stasis.pod-snapshots" .) "true" }}
     checkpoint:
@@ -58,11 +61,11 @@ metadata:
 rules:
   - apiGroups: [nvidia.com]
     resources: [dynamocheckpoints]
-    verbs: [get, list, watch, patch{{ if .Values.operator.graphs.enabled }}, create, delete{{ end }}]
+    verbs: [get, list, watch, patch{{ if $operator.graphs.enabled }}, create, delete{{ end }}]
   - apiGroups: [nvidia.com]
     resources: [dynamocheckpoints/status]
     verbs: [patch]
-  {{- if .Values.operator.graphs.enabled }}
+  {{- if $operator.graphs.enabled }}
   - apiGroups: [nvidia.com]
     resources: [dynamographdeployments]
     verbs: [get, list, watch]
@@ -99,10 +102,10 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
-  {{- if or (dig "storage" "pvc" "pvcName" "" $checkpoint) (dig "cleanupPvcName" "" $checkpoint) }}
+  {{- if or $operator.graphs.enabled (dig "storage" "pvc" "pvcName" "" $checkpoint) (dig "cleanupPvcName" "" $checkpoint) }}
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get{{ if dig "storage" "pvc" "create" false $checkpoint }}, create{{ end }}]
+    verbs: [get{{ if or $operator.graphs.enabled (dig "storage" "pvc" "create" false $checkpoint) }}, create{{ end }}]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -204,7 +207,7 @@ metadata:
   labels:
     {{- include "stasis.operator-labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.operator.replicas }}
+  replicas: {{ $operator.replicas }}
   selector:
     matchLabels:
       {{- include "stasis.operator-selector" . | nindent 6 }}
@@ -214,7 +217,7 @@ spec:
         {{- include "stasis.operator-selector" . | nindent 8 }}
       annotations:
         # Another configuration is another pod.
-        checksum/config: {{ toJson (list $checkpoint $restricted .Values.operator.graphs (include "stasis.pod-snapshots" .)) | sha256sum }}
+        checksum/config: {{ toJson (list $checkpoint $restricted .Values.openshift.enabled $operator.graphs (include "stasis.pod-snapshots" .)) | sha256sum }}
         {{- if .Values.metrics.annotations }}
         prometheus.io/scrape: "true"
         prometheus.io/port: "8081"
@@ -254,17 +257,9 @@ spec:
             periodSeconds: 15
             timeoutSeconds: 5
           securityContext:
-            runAsUser: 65534
-            runAsGroup: 65534
-            runAsNonRoot: true
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
-            seccompProfile:
-              type: RuntimeDefault
+            {{- include "stasis.operator-security" . | nindent 12 }}
           resources:
-            {{- toYaml .Values.operator.resources | nindent 12 }}
+            {{- toYaml $operator.resources | nindent 12 }}
           volumeMounts:
             - name: config
               mountPath: /etc/snapshot-operator

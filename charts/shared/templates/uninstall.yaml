@@ -8,7 +8,8 @@ annotations:
   helm.sh/hook: post-delete
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
-{{- if and .Values.operator .Values.operator.enabled .Values.rbac.create -}}
+{{- $operator := include "stasis.operator-values" . | fromYaml -}}
+{{- if and $operator.enabled .Values.rbac.create -}}
 {{- $restricted := .Values.rbac.namespaceRestricted -}}
 {{- $name := printf "%s-uninstall" (include "stasis.fullname" .) -}}
 {{- $role := ternary $name (printf "%s-%s" .Release.Namespace $name) $restricted -}}
@@ -84,15 +85,7 @@ spec:
             - name: NVIDIA_VISIBLE_DEVICES
               value: void
           securityContext:
-            runAsUser: 65534
-            runAsGroup: 65534
-            runAsNonRoot: true
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
-            seccompProfile:
-              type: RuntimeDefault
+            {{- include "stasis.operator-security" . | nindent 12 }}
           resources:
-            {{- toYaml .Values.operator.resources | nindent 12 }}
+            {{- toYaml $operator.resources | nindent 12 }}
 {{- end }}
