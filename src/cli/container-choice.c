@@ -37,6 +37,13 @@ static void add_engine_facts(struct container *container, struct engine_containe
     container->restarted_at_end |= known->restarted_at_end;
 }
 
+/* Frozen processes can't run the code by which they are saved, and neither could restored ones. */
+static int refuse_paused(const char *name, struct error *error)
+{
+    (void)error_set(error, "container-paused", 0, "The container '%s' is paused", name);
+    return -EBUSY;
+}
+
 /* Finds the container that Docker or podman knows as `name`. Returns 1 if there is one. */
 static int find_by_engine(const char *name, const char *state_directory, struct container *ret,
                           struct error *error)
@@ -46,6 +53,8 @@ static int find_by_engine(const char *name, const char *state_directory, struct 
 
     if (r <= 0)
         return r;
+    if (known.paused)
+        return refuse_paused(known.name, error);
     if (!known.running) {
         (void)error_set(error, "container-not-running", 0, "The container '%s' is not running",
                         known.name);
@@ -133,6 +142,8 @@ int container_choice_find(const struct invocation *invocation, bool ends,
     r = find_container(invocation, name, &container, error);
     if (r < 0)
         return r;
+    if (container.state == CONTAINER_PAUSED)
+        return refuse_paused(name, error);
     if (ends)
         ask_about_end(&container);
     *ret_choice = (struct container_choice){.pid = container.pid,

@@ -49,6 +49,7 @@ static bool parse_engine_answer(const json_t *answer, struct engine_container *r
     ret->image_id =
         text_copy_or_null(image_id && strchr(image_id, ':') ? strchr(image_id, ':') + 1 : image_id);
     ret->running = json_is_true(json_object_get(json_object_get(object, "State"), "Running"));
+    ret->paused = json_is_true(json_object_get(json_object_get(object, "State"), "Paused"));
     ret->removed_at_end = json_is_true(json_object_get(settings, "AutoRemove"));
     ret->restarted_at_end = restart && *restart && !text_equal(restart, "no");
     return true;

@@ -12,7 +12,7 @@ struct engine_container {
     char *image; /* as the user wrote it; NULL: unknown */
     char *image_id;
     char *state; /* directory with the state of a container without root rights; else NULL */
-    bool running;
+    bool running, paused;
     bool removed_at_end;   /* `--rm` */
     bool restarted_at_end; /* `--restart` with another value than "no" */
 };

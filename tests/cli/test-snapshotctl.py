@@ -51,9 +51,10 @@ def test_list_of_some(store):
     contains(lines[0], "ID", "VERSION", "AGE", "SIZE")
 
 
-def engine(directory, name, identifier, running=True):
+def engine(directory, name, identifier, running=True, paused=False):
     """A program that answers as `docker container inspect` does, for a container called "web"."""
-    answer = json.dumps([{"Id": identifier, "Name": "/web", "State": {"Running": running},
+    answer = json.dumps([{"Id": identifier, "Name": "/web",
+                          "State": {"Running": running, "Paused": paused},
                           "Config": {"Image": "nginx:1"}}])
     program = pathlib.Path(directory, name)
     program.write_text("#!/bin/sh\n"
@@ -74,6 +75,9 @@ def test_names_of_containers_come_from_their_engine(store):
     engine(store.root, "docker", "a" * 64, running=False)
     done = store.run("preflight", "--container", "web", env=path)
     contains(done.stderr, "The container 'web' is not running", "code: container-not-running")
+    engine(store.root, "docker", "a" * 64, running=False, paused=True)
+    done = store.run("preflight", "--container", "web", env=path)
+    contains(done.stderr, "The container 'web' is paused", "code: container-paused")
     engine(store.root, "docker", "b" * 64)
     done = store.run("preflight", "--container", "web", env=path)
     contains(done.stderr, "Docker (bbbbbbbbbbbb)", "podman (aaaaaaaaaaaa)", "code: container-ambiguous")
