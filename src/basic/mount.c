@@ -26,7 +26,44 @@ int mount_add_attributes(int mount, uint64_t attributes, int users, unsigned fla
                : 0;
 }
 
-int mount_make_tmpfs(const char *source, const char *size, const char *mode, unsigned attributes)
+bool mount_option_next(char **cursor, char **ret_name, char **ret_value)
+{
+    char *from = *cursor, *to = from, *value = NULL;
+    bool quoted = false;
+
+    if (!*from)
+        return false;
+    for (; *from && (quoted || *from != ','); from++) {
+        if (*from == '"') {
+            quoted = !quoted;
+        } else if (*from == '=' && !value) {
+            *to++ = 0;
+            value = to;
+        } else {
+            *to++ = *from;
+        }
+    }
+    *ret_name = *cursor;
+    *ret_value = value;
+    *cursor = from + (*from != 0);
+    *to = 0;
+    return true;
+}
+
+char *mount_option_find(const char *options, const char *wanted)
+{
+    CLEANUP(free_ptr) char *copy = text_copy(options);
+    char *cursor = copy, *name, *value;
+
+    while (mount_option_next(&cursor, &name, &value)) {
+        if (text_equal(name, wanted))
+            return text_copy_or_null(value);
+    }
+    return NULL;
+}
+
+int mount_make_labeled_tmpfs(const char *source, const char *size, const char *mode,
+                             const char *label, unsigned attributes)
 {
     /* mount(2) could only create a file system at a path, where other processes would see it. */
     CLEANUP(close_fd) int context = (int)syscall(SYS_fsopen, "tmpfs", FSOPEN_CLOEXEC);
@@ -36,28 +73,30 @@ int mount_make_tmpfs(const char *source, const char *size, const char *mode, uns
         syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "source", source, 0) < 0 ||
         syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "size", size, 0) < 0 ||
         syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "mode", mode, 0) < 0 ||
+        (label && syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "context", label, 0) < 0) ||
         syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
         return -errno;
     mount = (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, attributes);
     return mount < 0 ? -errno : mount;
 }
 
+int mount_make_tmpfs(const char *source, const char *size, const char *mode, unsigned attributes)
+{
+    return mount_make_labeled_tmpfs(source, size, mode, NULL, attributes);
+}
+
 int mount_make_like(const char *type, const char *options, uint64_t attributes)
 {
     CLEANUP(close_fd) int context = (int)syscall(SYS_fsopen, type, FSOPEN_CLOEXEC);
     CLEANUP(free_ptr) char *copy = text_copy(options ? options : "");
-    char *rest = NULL;
+    char *cursor = copy, *name, *value;
     int mount;
 
     if (context < 0)
         return -errno;
-    for (char *word = strtok_r(copy, ",", &rest); word; word = strtok_r(NULL, ",", &rest)) {
-        char *value = strchr(word, '=');
-
-        if (!value)
-            continue;
-        *value++ = 0;
-        (void)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, word, value, 0);
+    while (mount_option_next(&cursor, &name, &value)) {
+        if (value)
+            (void)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, name, value, 0);
     }
     if (syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
         return -errno;

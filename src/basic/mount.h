@@ -3,6 +3,7 @@
  * open_tree(2)). */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Attributes (linux/mount.h) of a mount to which other users may write. Below it the kernel follows
@@ -22,6 +23,18 @@ int mount_add_attributes(int mount, uint64_t attributes, int users, unsigned fla
 /* Creates a tmpfs that is not attached to any path. Returns a descriptor of the mount or a negative
  * errno. `size` and `mode` are options of tmpfs(5). */
 int mount_make_tmpfs(const char *source, const char *size, const char *mode, unsigned attributes);
+
+/* The same with an SELinux context for all its files. `label` NULL: as the policy says. */
+int mount_make_labeled_tmpfs(const char *source, const char *size, const char *mode,
+                             const char *label, unsigned attributes);
+
+/* Takes the next option from a list such as `rw,context="a:b:c:s0:c1,c2",size=4k`, which it
+ * modifies. Commas in quotes belong to the value, the quotes don't. `ret_value` is NULL for an
+ * option without one. Returns false at the end. */
+bool mount_option_next(char **cursor, char **ret_name, char **ret_value);
+
+/* Returns the value of an option in such a list, or NULL. The caller frees it. */
+char *mount_option_find(const char *options, const char *wanted);
 
 /* Creates a new file system of a type such as "proc" or "devpts" that is not attached to any path.
  * `options` are those of an existing one ("rw,gid=5,mode=620"), or NULL; unknown ones are ignored.

@@ -135,6 +135,8 @@ static int save_workload_extra_state(struct capture *capture, struct error *erro
 
     if (r == 0)
         r = capture_save_files(capture, error);
+    if (r == 0)
+        r = capture_save_labels(capture, error);
     if (r == 0 && private_shm)
         r = save_shared_memory(capture, error);
     return r;

@@ -105,6 +105,9 @@ int capture_check_rehearsal(const struct capture *capture, struct error *error);
  * (rehearse.c). */
 int capture_rehearse(struct capture *capture, struct error *error);
 
+/* Adds the security labels that CRIU has not saved to the images (labels.c). */
+int capture_save_labels(const struct capture *capture, struct error *error);
+
 /* Returns a new JSON object with the manifest (describe.c). */
 json_t *capture_describe(const struct capture *capture);
 

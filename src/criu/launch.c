@@ -159,7 +159,6 @@ static int set_environment(const struct criu_launch *launch)
         const char *name, *text; /* `text` NULL: not set */
     } texts[] = {
         {"CRIU_LIBS_DIR", plugins},
-        {INSIDE_MODULE_VARIABLE, launch->security_module},
         {INSIDE_SAVES_VARIABLE, launch->revocable ? "1" : NULL},
         {INSIDE_RIGHTS_VARIABLE, launch->rights},
         {INSIDE_CUDA_VARIABLE, launch->cuda_processes},

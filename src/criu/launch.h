@@ -49,8 +49,6 @@ struct criu_launch {
     const char *binary;           /* path in the mount namespace where CRIU is loaded */
     const char *inside;           /* path of criu-inside.so, which is preloaded; NULL: none */
     const char *plugin_directory; /* NULL: CRIU runs without plugins */
-    /* The module whose labels CRIU restores: "apparmor", "selinux"; NULL: as found. */
-    const char *security_module;
     const char *cuda_processes; /* a capture: ids of processes with CUDA state, "12,15"; or NULL */
     const char *rights; /* credentials for access to files (criu/inside/rights.h); NULL: root */
     int images_directory;

@@ -1,6 +1,6 @@
 doctor_lib = static_library('doctor',
   'criu.c', 'finding.c', 'gpu.c', 'kernel.c', 'machine.c', 'memory.c', 'rights.c',
   'small-file.c', 'storage.c', 'trial.c',
-  include_directories: source_dir, dependencies: [basic, cuda, criu])
+  include_directories: source_dir, dependencies: [basic, proc, cuda, criu])
 doctor = declare_dependency(link_with: doctor_lib, include_directories: source_dir,
-  dependencies: [basic, cuda, criu])
+  dependencies: [basic, proc, cuda, criu])

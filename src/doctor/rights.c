@@ -12,6 +12,7 @@
 #include "basic/text.h"
 #include "doctor/machine.h"
 #include "doctor/small-file.h"
+#include "proc/security-module.h"
 
 #ifndef CAP_CHECKPOINT_RESTORE
 #define CAP_CHECKPOINT_RESTORE 40
@@ -104,18 +105,34 @@ static void examine_cgroups(struct findings *findings)
         findings_add(findings, "cgroups", FINDING_NOTE, "Control groups version 1 or hybrid");
 }
 
+static void examine_selinux(struct findings *findings, const char *label)
+{
+    int enforcing = selinux_is_enforcing();
+
+    if (enforcing == 0)
+        findings_add(findings, "security-module", FINDING_OK,
+                     "SELinux is permissive; restored processes get their labels");
+    else
+        findings_add(findings, "security-module", FINDING_WARNING,
+                     "SELinux %s enforcing, which is not tested; this process has the label %s",
+                     enforcing > 0 ? "is" : "may be", label);
+}
+
 static void examine_security_modules(struct findings *findings)
 {
     CLEANUP(free_ptr) char *label = small_file_line("/proc/self/attr/current");
-    CLEANUP(free_ptr) char *enforcing = small_file_line("/sys/fs/selinux/enforce");
+    const enum security_module module = security_module_find();
 
     /* Both modules also have a mode that only logs (permissive, complain), which does no harm. */
-    if (text_equal(enforcing, "1"))
-        findings_add(findings, "security-module", FINDING_WARNING, "SELinux is enforcing%s%s",
-                     label ? "; this process has the label " : "", label ? label : "");
+    if (label && module == SECURITY_MODULE_SELINUX)
+        examine_selinux(findings, label);
     else if (label && text_ends_with(label, "(enforce)"))
         findings_add(findings, "security-module", FINDING_WARNING,
                      "An AppArmor profile restricts this process: %s", label);
+    else if (module == SECURITY_MODULE_APPARMOR)
+        findings_add(findings, "security-module", FINDING_OK,
+                     "AppArmor does not restrict this process; restored processes get their "
+                     "profiles");
     else
         findings_add(findings, "security-module", FINDING_OK,
                      "No security module restricts this process");

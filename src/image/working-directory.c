@@ -22,8 +22,14 @@ int working_directory_make(const char *size, int users, struct error *error)
     if (mount == -EINVAL)
         mount = mount_make_tmpfs("stasis", size, "700", MOUNT_RESTRICTED & ~MOUNT_ATTR_NOSYMFOLLOW);
     r = mount < 0 ? mount : 0;
-    if (r == 0 && users >= 0)
+    if (r == 0 && users >= 0) {
         r = mount_add_attributes(mount, 0, users, 0);
+        if (r == -EINVAL || r == -ENOSYS) {
+            (void)error_set(error, "user-namespace-kernel", 0,
+                            "This kernel can't map a tmpfs to the container's user namespace");
+            return -EOPNOTSUPP;
+        }
+    }
     if (r == 0)
         directory = openat(mount, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (r == 0 && directory < 0)

@@ -10,7 +10,8 @@
 
 /* Creates a directory and returns a descriptor. The directory exists until its last descriptor is
  * closed. `size` is the maximum size of all files, in the format of tmpfs(5). `users` is a user
- * namespace whose root owns the files, or -1. Requires CAP_SYS_ADMIN. "image-view". */
+ * namespace whose root owns the files, or -1. Requires CAP_SYS_ADMIN. "image-view",
+ * "user-namespace-kernel". */
 int working_directory_make(const char *size, int users, struct error *error);
 
 /* Copies the regular files to the directory `to`, in which they must not exist yet. Ignores

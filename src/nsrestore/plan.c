@@ -85,7 +85,6 @@ static int read_plan_criu(const json_t *criu, struct plan *plan, struct error *e
         .binary = json_string_value(json_object_get(criu, "binary")),
         .inside = json_string_value(json_object_get(criu, "inside")),
         .plugin_directory = json_string_value(json_object_get(criu, "plugins")),
-        .security_module = json_string_value(json_object_get(criu, "security_module")),
         .rights = json_string_value(json_object_get(criu, "rights")),
         .messages = -1,
         .inherited = plan->inherited,

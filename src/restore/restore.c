@@ -412,6 +412,8 @@ static int restore_steps(struct workload_restore *restore, struct error *error)
     if (r < 0)
         return r;
     r = restore_prepare_images(common, -1, error);
+    if (r == 0)
+        r = restore_keep_labels(common, error);
     if (r < 0)
         return r;
     if (!restore->request->own_network && !restore->request->rehearsal)

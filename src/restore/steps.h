@@ -156,6 +156,11 @@ int restore_choose_gpus(const json_t *cuda, const char *wanted,
  * Errors: "snapshot-read", "user-mapping" and others. */
 int restore_prepare_images(struct restore *restore, int user_namespace, struct error *error);
 
+/* Prepare the images so that the threads get the security labels that they had, or all get `label`,
+ * which may be NULL (labels.c). Errors: those of criu_labels_prepare(). */
+int restore_keep_labels(const struct restore *restore, struct error *error);
+int restore_replace_labels(const struct restore *restore, const char *label, struct error *error);
+
 /* Starts the broker and opens the socket for CRIU's plugin, if GPU state has to be restored. */
 int restore_open_gpus(struct restore *restore, struct error *error);
 

@@ -14,6 +14,7 @@
 #include "criu/images/deferred-state.h"
 #include "criu/images/forked-pages.h"
 #include "criu/images/images.h"
+#include "criu/images/labels.h"
 #include "criu/images/memory.h"
 #include "criu/images/message.h"
 #include "criu/images/open-descriptors.h"
@@ -112,6 +113,8 @@ static void check_processes(void)
 {
     struct criu_threads threads = CRIU_THREADS_INIT;
     struct error error = ERROR_INIT;
+    const struct criu_labels_request labels = {
+        .module = SECURITY_MODULE_SELINUX, .replace = true, .label = "u:r:t"};
     int r = criu_threads_read(directory, &threads, &error);
 
     check_result(r, &error);
@@ -124,7 +127,7 @@ static void check_processes(void)
         must(thread->credentials.seccomp != 2 || thread->first_filter < threads.filter_count);
     }
     check_result(criu_images_check_deleted(directory, directory, &threads, &error), &error);
-    check_result(criu_threads_label(&threads, "other", directory, &error), &error);
+    check_result(criu_labels_prepare(directory, &labels, NULL, &error), &error);
     criu_threads_done(&threads);
 }
 

@@ -41,23 +41,6 @@ static void check_yama(struct inspection *inspection)
                     "machine is rebooted");
 }
 
-static void check_label(struct inspection *inspection)
-{
-    const struct inspected *root = &inspection->processes[0];
-    CLEANUP(free_ptr) char *label = NULL;
-    size_t colons = 0;
-
-    if (access("/sys/fs/selinux/enforce", F_OK) < 0 ||
-        file_read(root->directory, "attr/current", 4096, &label, NULL) < 0)
-        return;
-    for (const char *c = label; *c; c++)
-        colons += *c == ':';
-    /* A complete context is "user:role:type:level". */
-    if (colons < 3)
-        finding_add(inspection, "security-label", PREFLIGHT_WARN, root->process, NULL,
-                    "its SELinux context \"%s\" has no level part, which CRIU expects", label);
-}
-
 static void check_preload(struct inspection *inspection)
 {
     const struct inspected *root = &inspection->processes[0];
@@ -88,7 +71,6 @@ void check_machine(struct inspection *inspection)
     }
     process_done(&self);
     check_yama(inspection);
-    check_label(inspection);
     check_preload(inspection);
     if (process_tree_find(&inspection->tree, getpid()))
         finding_add(inspection, "self-in-tree", PREFLIGHT_REFUSE, NULL, NULL,

@@ -104,6 +104,8 @@ void check_resources(struct inspection *inspection);
 void check_outside(struct inspection *inspection);
 void check_gpus(struct inspection *inspection);
 void check_space(struct inspection *inspection);
+void check_labels(struct inspection *inspection);
+void check_user_mapping(struct inspection *inspection);
 
 /* Refuses write leases, and returns whether there are any. Then no other check may run: some open
  * files of the tree, and the kernel would signal the owner of the lease. */

@@ -11,7 +11,8 @@ static void (*const checks[])(struct inspection *inspection) = {
     check_mappings,     check_files,           check_unix_sockets, check_sockets,
     check_lost_state,   check_outside,         check_gpus,         check_space,
     check_socket_files, check_mounts,          check_queues,       check_container_end,
-    check_resources,    check_container_files, check_writes,
+    check_resources,    check_container_files, check_writes,       check_labels,
+    check_user_mapping,
 };
 
 int preflight_run(const struct preflight_request *request, struct preflight_report *ret,

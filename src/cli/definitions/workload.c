@@ -119,7 +119,7 @@ const struct command run_definition = {
         "another SIGTERM at least one second after the first kills the workload. So does the third "
         "Ctrl-C within two seconds.\n\nPut the options of snapshotctl before the program. "
         "Everything after its name is passed to the program.\n\nA restored program gets a new "
-        "start time, processor clocks, control group, security labels and key for TCP Fast Open, "
+        "start time, processor clocks, control group and key for TCP Fast Open, "
         "and the current mounts of the machine. Its files in /dev/shm have no flags of chattr(1) "
         "and no unwritten blocks. Its pipes, sockets and memory files have new times, the first "
         "two "

@@ -89,8 +89,6 @@ static int read_thread(const struct criu_threads *all, const Criu__Core *core, c
         return refuse_credentials_image(error, name, "seccomp filters in an older format");
     if (!read_credentials(from->credentials, &thread->credentials))
         return refuse_credentials_image(error, name, "impossible credentials");
-    if (from->credentials->socket_label)
-        thread->socket_label = text_copy(from->credentials->socket_label);
     thread->credentials.seccomp = from->has_seccomp_mode ? from->seccomp_mode : 0;
     if (thread->credentials.seccomp > SECCOMP_MODE_FILTER)
         return refuse_credentials_image(error, name, "an unknown seccomp mode");
@@ -233,41 +231,6 @@ int criu_threads_read(int directory, struct criu_threads *ret, struct error *err
     return 0;
 }
 
-static int write_core(int directory, const char *name, const Criu__Core *core, struct error *error)
-{
-    size_t length = criu__core__get_packed_size(core);
-    CLEANUP(free_ptr) uint8_t *data = allocate(length);
-    int r;
-
-    (void)criu__core__pack(core, data);
-    r = image_write(directory, name, MAGIC_CORE, data, length);
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
-               : 0;
-}
-
-int criu_threads_label(const struct criu_threads *all, const char *label, int directory,
-                       struct error *error)
-{
-    int r = 0;
-
-    for (size_t i = 0; r == 0 && i < all->count; i++) {
-        const pid_t thread = all->threads[i].thread;
-        CLEANUP(free_ptr) char *name = text_format("core-%d.img", (int)thread);
-        CLEANUP(image_free_core) Criu__Core *core = NULL;
-
-        if (text_equal(all->threads[i].credentials.label, label))
-            continue;
-        r = image_read_core(directory, (uint32_t)thread, &core, error);
-        if (r < 0)
-            return r;
-        free(core->thread->credentials->label);
-        core->thread->credentials->label = text_copy(label);
-        r = write_core(directory, name, core, error);
-    }
-    return r;
-}
-
 bool criu_threads_may_read(const struct criu_threads *all, uint32_t user, uint32_t group,
                            uint32_t mode)
 {
@@ -285,10 +248,8 @@ bool criu_threads_may_read(const struct criu_threads *all, uint32_t user, uint32
 
 void criu_threads_done(struct criu_threads *threads)
 {
-    for (size_t i = 0; i < threads->count; i++) {
+    for (size_t i = 0; i < threads->count; i++)
         credentials_done(&threads->threads[i].credentials);
-        free(threads->threads[i].socket_label);
-    }
     for (size_t i = 0; i < threads->filter_count; i++)
         free(threads->filters[i].code);
     free(threads->threads);

@@ -19,7 +19,6 @@
 struct criu_thread {
     pid_t process, thread; /* ids in the snapshot's pid namespace; equal for a main thread */
     struct credentials credentials;
-    char *socket_label;  /* SELinux label for sockets that it creates; NULL: the default */
     size_t first_filter; /* index of its oldest filter, if `credentials.seccomp` is 2 */
 };
 
@@ -52,11 +51,6 @@ void criu_threads_done(struct criu_threads *threads);
  * mode. The ids are those of the snapshot's user namespace. */
 bool criu_threads_may_read(const struct criu_threads *all, uint32_t user, uint32_t group,
                            uint32_t mode);
-
-/* Changes the security label of all threads in the images in `directory`. "criu-images",
- * "disk-full", "system". */
-int criu_threads_label(const struct criu_threads *all, const char *label, int directory,
-                       struct error *error);
 
 /* Whether the chain that begins with `first` has all filters of `wanted`. The order does not
  * matter: the kernel runs every filter, and the strictest result counts. */

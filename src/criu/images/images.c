@@ -204,6 +204,23 @@ int criu_images_forget_plugins(int directory, struct error *error)
     return inventory_error(write_inventory(directory, inventory), error);
 }
 
+int criu_images_swap_module(int directory, unsigned module, unsigned *ret_before,
+                            struct error *error)
+{
+    CLEANUP(image_free_inventory) Criu__Inventory *inventory = NULL;
+    int r = image_read_inventory(directory, &inventory, NULL);
+
+    if (r < 0)
+        return inventory_error(r, error);
+    if (ret_before)
+        *ret_before = inventory->security_module;
+    if (inventory->security_module == module)
+        return 0;
+    inventory->has_security_module = true;
+    inventory->security_module = module;
+    return inventory_error(write_inventory(directory, inventory), error);
+}
+
 void criu_names_free(char **names)
 {
     for (char **name = names; name && *name; name++)

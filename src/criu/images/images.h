@@ -118,3 +118,8 @@ int criu_images_choose_namespaces(int directory, struct error *error);
  * processes lack the state that the plugins have saved, and can't run on. "criu-protocol",
  * "disk-full". */
 int criu_images_forget_plugins(int directory, struct error *error);
+
+/* Sets the module to which the security labels in the images belong (enum security_module).
+ * `ret_before` may be NULL. "criu-protocol", "disk-full". */
+int criu_images_swap_module(int directory, unsigned module, unsigned *ret_before,
+                            struct error *error);

@@ -36,7 +36,6 @@
 #include "criu/inside/plugins.h"
 #include "criu/inside/protection.h"
 #include "criu/inside/rights.h"
-#include "criu/inside/security-module.h"
 #include "criu/inside/terminals.h"
 
 /* Files of /proc/<pid> that CRIU gets a changed copy of. It opens them relative to that directory.
@@ -191,8 +190,6 @@ EXPORTED int access(const char *path, int mode)
 {
     int directory = AT_FDCWD;
 
-    if (security_module_is_directory(path))
-        return 0;
     (void)own_proc_resolve(&directory, &path);
     if (syscall(SYS_faccessat, directory, path, mode) == 0)
         return 0;

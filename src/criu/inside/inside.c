@@ -41,6 +41,7 @@
 #include "criu/inside/freebind.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/kernel-cache.h"
+#include "criu/inside/labels.h"
 #include "criu/inside/losses.h"
 #include "criu/inside/names.h"
 #include "criu/inside/own-proc.h"
@@ -154,6 +155,7 @@ static void go_inside(void)
     protection_begin(CRIU_IMAGES_FD);
     fifos_begin(CRIU_IMAGES_FD);
     subreapers_begin(CRIU_IMAGES_FD);
+    labels_begin(CRIU_IMAGES_FD);
     bulk_begin(CRIU_IMAGES_FD);
     if (getenv(INSIDE_SAVES_VARIABLE)) {
         pagemap_begin(CRIU_IMAGES_FD);

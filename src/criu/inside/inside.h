@@ -33,9 +33,6 @@
 /* Number of a descriptor of the memory that CRIU shares with its guard (undo-log.h). */
 #define INSIDE_UNDO_LOG_VARIABLE "STASIS_UNDO_LOG_FD"
 
-/* The security module whose labels CRIU restores: "apparmor" or "selinux" (security-module.h). */
-#define INSIDE_MODULE_VARIABLE "STASIS_SECURITY_MODULE"
-
 /* Marks a function that CRIU calls instead of the C library's. */
 #define EXPORTED __attribute__((visibility("default")))
 

@@ -13,7 +13,6 @@
 
 #include "criu/inside/descriptors.h"
 #include "criu/inside/inside.h"
-#include "criu/inside/security-module.h"
 
 #define CRIU_DIRECTORY "/run/"
 #define CACHE_NAME "criu.kdat"
@@ -47,7 +46,7 @@ static int copy_to_memory(int file)
 
 static void open_host_directory(bool contained)
 {
-    const char *chosen = getenv("STASIS_RUN"), *module = security_module_undetected();
+    const char *chosen = getenv("STASIS_RUN");
     const char *identity = getenv(INSIDE_IDENTITY_VARIABLE);
     const char *parent = chosen && *chosen ? chosen : DEFAULT_RUN_DIRECTORY;
     char id[64] = "", path[4096];
@@ -60,10 +59,7 @@ static void open_host_directory(bool contained)
     if (n < 8 || !identity)
         return;
     id[8] = 0;
-    /* The cache also says which security module the machine has. A CRIU that gets the name of a
-     * module which it would not find here therefore has a cache of its own. */
-    (void)snprintf(path, sizeof path, "%s/boot-%s-%s%s%s", parent, id, identity, module ? "-" : "",
-                   module ? module : "");
+    (void)snprintf(path, sizeof path, "%s/boot-%s-%s", parent, id, identity);
     (void)mkdir(parent, 0700);
     (void)mkdir(path, 0700);
     directory = raw_open(AT_FDCWD, path, O_PATH | O_DIRECTORY | O_CLOEXEC, 0);

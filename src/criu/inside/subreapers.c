@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "criu/inside/inside.h"
+#include "criu/inside/labels.h"
 #include "criu/inside/records.h"
 
 static struct records subreapers;
@@ -29,15 +30,17 @@ static void become_subreaper(void)
 }
 
 /* Each process that CRIU creates calls setsid() or getsid() first, to get into its session. So both
- * are places to set the flag early. */
+ * are places to set the flag early, and to prepare its labels. */
 EXPORTED pid_t setsid(void)
 {
     become_subreaper();
+    labels_prepare_process();
     return (pid_t)syscall(SYS_setsid);
 }
 
 EXPORTED pid_t getsid(pid_t pid)
 {
     become_subreaper();
+    labels_prepare_process();
     return (pid_t)syscall(SYS_getsid, pid);
 }

@@ -38,17 +38,6 @@ static void translate_ids(const struct rootfs_ids *ids, struct credentials *cred
         credentials->more_groups[i] = id_as_inside(&ids->groups, credentials->more_groups[i]);
 }
 
-static const char *find_security_module(int process, const char *label)
-{
-    CLEANUP(free_ptr) char *text = NULL;
-
-    if (!label)
-        return NULL;
-    /* AppArmor also shows its labels in a directory of its own (Linux 5.8). */
-    return file_read(process, "attr/apparmor/current", 4096, &text, NULL) == 0 ? "apparmor"
-                                                                               : "selinux";
-}
-
 int target_read_authority(struct container_restore *restore, struct error *error)
 {
     const struct container_view *target = &restore->target;
@@ -61,7 +50,6 @@ int target_read_authority(struct container_restore *restore, struct error *error
         return error_wrap(error, r, "The target");
     authority->credentials = credentials_copy(&target->credentials);
     translate_ids(&target->ids, &authority->credentials);
-    authority->module = find_security_module(target->process, authority->credentials.label);
     return 0;
 }
 
@@ -74,7 +62,7 @@ int target_read_authority(struct container_restore *restore, struct error *error
  * filter could make a setuid program believe that it has dropped its rights. So filters of
  * processes without that flag come from the source's container, and are replaced by those of the
  * target. Other processes get the target's filters in addition to their own. A security label
- * always comes from the container, and is replaced.
+ * always comes from the container, and is replaced, also by none.
  */
 static bool may_filter(const struct authority *authority)
 {
@@ -85,13 +73,16 @@ int target_add_protection(const struct container_restore *restore, struct error 
 {
     CLEANUP(criu_threads_done) struct criu_threads all = CRIU_THREADS_INIT;
     const struct authority *authority = &restore->authority;
-    int images = restore->common.images, r = criu_threads_read(images, &all, error);
+    int images = restore->common.images;
+    int r = restore_replace_labels(&restore->common, authority->credentials.label, error);
 
-    if (r == 0)
-        r = criu_filters_extend(&all, &authority->filters, may_filter(authority), images, error);
-    if (r == 0 && authority->credentials.label)
-        r = criu_threads_label(&all, authority->credentials.label, images, error);
-    return r;
+    /* The images of a rehearsal already have the filters of the same container. */
+    if (r < 0 || restore->request->rehearsal)
+        return r;
+    r = criu_threads_read(images, &all, error);
+    return r < 0 ? r
+                 : criu_filters_extend(&all, &authority->filters, may_filter(authority), images,
+                                       error);
 }
 
 /* Checks the seccomp filters of a thread. `main` is the main thread of the same process. */

@@ -18,8 +18,6 @@ struct authority {
     /* credentials of the target's first process, with ids as inside the target */
     struct credentials credentials;
     struct filter_list filters;
-    const char
-        *module; /* security module that labels processes: "apparmor", "selinux" or NULL; static */
 };
 
 #define AUTHORITY_INIT ((struct authority){.filters = FILTER_LIST_INIT})

@@ -79,22 +79,26 @@ static void set_tmpfs_limits(int context, const char *options)
 {
     static const char *const known[] = {"size", "nr_blocks", "nr_inodes", "huge"};
     CLEANUP(free_ptr) char *copy = text_copy(options);
-    char *rest = NULL;
+    char *cursor = copy, *option, *value;
 
-    for (char *option = strtok_r(copy, ",", &rest); option; option = strtok_r(NULL, ",", &rest)) {
-        char *value = strchr(option, '=');
-
-        if (!value)
-            continue;
-        *value++ = 0;
+    while (mount_option_next(&cursor, &option, &value)) {
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-            if (text_equal(option, known[i]))
+            if (value && text_equal(option, known[i]))
                 (void)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, option, value, 0);
         }
     }
 }
 
-static int make_tmpfs(const char *super_options)
+char *target_mount_label(const struct mount_table *mounts, const struct mount *own)
+{
+    const struct mount *devices = mount_table_find_path(mounts, "/dev");
+    char *label = own ? mount_option_find(own->super_options, "context") : NULL;
+
+    /* A volume in memory has no such option: the runtime has given that label to each file. */
+    return label || !devices ? label : mount_option_find(devices->super_options, "context");
+}
+
+static int make_tmpfs(const char *super_options, const char *label)
 {
     CLEANUP(close_fd) int context = (int)syscall(SYS_fsopen, "tmpfs", FSOPEN_CLOEXEC);
     int mount;
@@ -103,6 +107,8 @@ static int make_tmpfs(const char *super_options)
         return -errno;
     (void)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "source", "stasis", 0);
     set_tmpfs_limits(context, super_options);
+    if (label && syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "context", label, 0) < 0)
+        return -errno;
     if (syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
         return -errno;
     /* fsopen(2) and fsmount(2) create a mount that is attached nowhere. It can be filled before any
@@ -237,6 +243,7 @@ static int make_tmpfs_mount(const struct container_restore *restore, const json_
 {
     const struct mount *own = find_own_tmpfs(restore, entry);
     const char *point = json_member_text(entry, "point");
+    CLEANUP(free_ptr) char *label = target_mount_label(&restore->target.mounts, own);
     int mount, r;
 
     if (!is_plain_path(point))
@@ -245,7 +252,7 @@ static int make_tmpfs_mount(const struct container_restore *restore, const json_
     r = own ? 0 : check_new_tmpfs(restore, point, error);
     if (r < 0)
         return r;
-    mount = make_tmpfs(own ? own->super_options : json_member_text(entry, "super_options"));
+    mount = make_tmpfs(own ? own->super_options : json_member_text(entry, "super_options"), label);
     if (mount < 0)
         return error_set(error, "shm-load", mount, "Can't create a tmpfs for %s", point);
     *ret_mount = (struct target_mount){.fd = mount, .point = point};

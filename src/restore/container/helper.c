@@ -108,9 +108,8 @@ static json_t *criu_plan(const struct container_restore *restore, struct passed_
     CLEANUP(free_ptr) char *rights = describe_rights(restore);
 
     return json_build(
-        "{ss ss ss? ss? ss? so so so so so si si}", "binary", restore->common.criu.path, "inside",
-        inside, "plugins", restore->common.gpus.plugins, "security_module",
-        restore->authority.module, "rights", rights, "images",
+        "{ss ss ss? ss? so so so so so si si}", "binary", restore->common.criu.path, "inside",
+        inside, "plugins", restore->common.gpus.plugins, "rights", rights, "images",
         pass_fd(passed, restore->common.images), "work", pass_fd(passed, restore->common.logs),
         "plugin", pass_fd(passed, restore->common.gpus.plugin), "users",
         pass_fd(passed, restore->user_namespace), "inherited",

@@ -89,8 +89,10 @@ static int write_identity_files(const struct container_restore *restore, int dir
 static int make_identity_mount(const struct container_restore *restore)
 {
     const unsigned attributes = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
+    CLEANUP(free_ptr) char *label = target_mount_label(&restore->target.mounts, NULL);
     CLEANUP(close_fd)
-    int mount = mount_make_tmpfs(RESTORED_IDENTITY_SOURCE, "16m", "0755", attributes);
+    int mount =
+        mount_make_labeled_tmpfs(RESTORED_IDENTITY_SOURCE, "16m", "0755", label, attributes);
     CLEANUP(close_fd) int directory = -1;
     int r;
 

@@ -434,7 +434,7 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
         r = restore_prepare_images(common, restore->user_namespace, error);
     if (r == 0)
         r = target_adapt_network(restore, error);
-    if (r == 0 && !restore->request->rehearsal)
+    if (r == 0)
         r = target_add_protection(restore, error);
     if (r == 0)
         r = follow_volumes(restore, error);

@@ -175,6 +175,10 @@ void target_leftovers_done(struct target_leftovers *leftovers);
 int target_make_mounts(const struct container_restore *restore, struct target_mounts *ret_mounts,
                        struct error *error);
 
+/* Returns the SELinux context for a tmpfs that replaces `own` (may be NULL) among the target's
+ * `mounts`, or NULL. The caller frees it. */
+char *target_mount_label(const struct mount_table *mounts, const struct mount *own);
+
 /* Writes the contents of the tmpfs mounts. The memory counts in the control group of the caller. */
 int target_fill_mounts(const struct container_restore *restore, const int *mounts,
                        struct error *error);

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* criu_threads_read and criu_filters_extend, with images that are made here, many of them by
- * nobody's CRIU. */
+/* criu_threads_read, criu_filters_extend and the labels, with images that are made here, many of
+ * them by nobody's CRIU. */
 #include <fcntl.h>
 #include <linux/seccomp.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -15,7 +16,10 @@
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
 #include "criu/images/credentials.h"
+#include "criu/images/images.h"
+#include "criu/images/labels.h"
 #include "criu/images/message.h"
+#include "criu/inside/labels.h"
 
 enum { ALIVE = 1, DEAD = 2, UNKNOWN = 4, MESSAGE_MAXIMUM = 65536 };
 
@@ -296,20 +300,131 @@ static void filters_of_another_container_are_replaced(void **state)
     }
 }
 
-static void all_threads_get_a_label(void **state)
+#define CONTEXT "system_u:system_r:container_t:s0:c1,c2"
+
+static void write_module(const struct fixture *f, enum security_module module)
+{
+    const uint32_t empty[] = {MAGIC_INVENTORY, 0};
+
+    assert_int_equal(file_write_atomic(f->images, "inventory.img", empty, sizeof empty), 0);
+    assert_int_equal(criu_images_swap_module(f->images, module, NULL, NULL), 0);
+}
+
+/* Compares the images of both threads. The texts may be NULL. */
+static void expect_labels(const struct fixture *f, enum security_module module, const char *label,
+                          const char *sockets)
+{
+    CLEANUP(image_free_inventory) Criu__Inventory *inventory = NULL;
+
+    assert_int_equal(image_read_inventory(f->images, &inventory, NULL), 0);
+    assert_int_equal(inventory->security_module, module);
+    for (uint32_t thread = 7; thread <= 9; thread += 2) {
+        CLEANUP(image_free_core) Criu__Core *core = NULL;
+
+        assert_int_equal(image_read_core(f->images, thread, &core, NULL), 0);
+        assert_true(text_equal(core->thread->credentials->label, label));
+        assert_true(text_equal(core->thread->credentials->socket_label, sockets));
+        assert_int_equal(core->thread->credentials->saved_user, thread == 9 ? 3 : 0);
+    }
+}
+
+static void expect_record(const struct fixture *f, enum security_module module, const char *sockets)
+{
+    CLEANUP(free_ptr) char *data = NULL;
+    struct label_record record;
+    size_t length = 0;
+
+    assert_int_equal(file_read(f->images, LABELS_FILE, 1 << 20, &data, &length), 0);
+    assert_int_equal(length, sizeof record);
+    memcpy(&record, data, sizeof record);
+    assert_int_equal(record.process, 7);
+    assert_int_equal(record.module, module);
+    assert_string_equal(record.sockets, sockets);
+}
+
+static void replace_labels(const struct fixture *f, enum security_module module, const char *own,
+                           const char *label)
+{
+    const struct criu_labels_request request = {module, own, .replace = true, .label = label};
+
+    assert_int_equal(criu_labels_prepare(f->images, &request, NULL, NULL), 0);
+}
+
+static void threads_and_sockets_get_the_label_of_the_target(void **state)
 {
     const struct fixture *f = *state;
-    struct criu_threads all = read_all(f);
 
-    assert_string_equal(all.threads[0].credentials.label, "label");
-    assert_int_equal(criu_threads_label(&all, "another", f->images, NULL), 0);
-    criu_threads_done(&all);
-    all = read_all(f);
-    assert_int_equal(all.count, 2);
-    for (size_t i = 0; i < all.count; i++)
-        assert_string_equal(all.threads[i].credentials.label, "another");
-    assert_int_equal(all.threads[1].credentials.users[2], 3);
-    criu_threads_done(&all);
+    write_module(f, SECURITY_MODULE_APPARMOR);
+    replace_labels(f, SECURITY_MODULE_SELINUX, "u:r:tool", CONTEXT);
+    expect_labels(f, SECURITY_MODULE_SELINUX, CONTEXT, "");
+    expect_record(f, SECURITY_MODULE_SELINUX, CONTEXT);
+    replace_labels(f, SECURITY_MODULE_APPARMOR, NULL, "profile");
+    expect_labels(f, SECURITY_MODULE_APPARMOR, "profile", NULL);
+    expect_record(f, SECURITY_MODULE_APPARMOR, "");
+}
+
+static void a_target_without_a_label_removes_the_saved_one(void **state)
+{
+    const struct fixture *f = *state;
+
+    write_module(f, SECURITY_MODULE_APPARMOR);
+    replace_labels(f, SECURITY_MODULE_APPARMOR, NULL, NULL);
+    expect_labels(f, SECURITY_MODULE_APPARMOR, NULL, NULL);
+    /* SELinux without a policy; the file of the restore before stands for one of the snapshot. */
+    replace_labels(f, SECURITY_MODULE_NONE, "kernel", "kernel");
+    expect_labels(f, SECURITY_MODULE_NONE, NULL, NULL);
+    assert_int_equal(faccessat(f->images, LABELS_FILE, F_OK, 0), -1);
+}
+
+static void an_inherited_context_is_not_set_again(void **state)
+{
+    const struct fixture *f = *state;
+
+    write_module(f, SECURITY_MODULE_NONE);
+    replace_labels(f, SECURITY_MODULE_SELINUX, CONTEXT, CONTEXT);
+    expect_labels(f, SECURITY_MODULE_SELINUX, NULL, NULL);
+    expect_record(f, SECURITY_MODULE_SELINUX, "");
+}
+
+static char *label_of_seven(pid_t process, const void *label)
+{
+    assert_int_equal(process, 7);
+    return text_copy(label);
+}
+
+static void saved_labels_stay_with_their_module(void **state)
+{
+    const struct fixture *f = *state;
+    struct criu_labels_request request = {.module = SECURITY_MODULE_SELINUX, .own = "u:r:tool"};
+    CLEANUP(free_ptr) char *dropped = NULL;
+
+    write_module(f, SECURITY_MODULE_NONE);
+    replace_labels(f, SECURITY_MODULE_NONE, NULL, NULL); /* as CRIU without libselinux saves */
+    assert_int_equal(criu_labels_add(f->images, request.module, label_of_seven, CONTEXT, NULL), 0);
+    assert_int_equal(criu_labels_add(f->images, request.module, label_of_seven, "u:r:t", NULL), 0);
+    expect_labels(f, SECURITY_MODULE_SELINUX, CONTEXT, NULL);
+
+    assert_int_equal(criu_labels_prepare(f->images, &request, &dropped, NULL), 0);
+    assert_null(dropped);
+    expect_labels(f, SECURITY_MODULE_SELINUX, CONTEXT, "");
+    expect_record(f, SECURITY_MODULE_SELINUX, CONTEXT);
+
+    request.module = SECURITY_MODULE_APPARMOR;
+    assert_int_equal(criu_labels_prepare(f->images, &request, &dropped, NULL), 0);
+    assert_string_equal(dropped, CONTEXT);
+    expect_labels(f, SECURITY_MODULE_APPARMOR, NULL, NULL);
+}
+
+static void a_long_context_is_refused(void **state)
+{
+    const struct fixture *f = *state;
+    CLEANUP(free_ptr) char *label = text_format("u:r:t:%0*d", SOCKET_LABEL_SIZE, 0);
+    const struct criu_labels_request request = {SECURITY_MODULE_SELINUX, NULL, true, label};
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+
+    write_module(f, SECURITY_MODULE_NONE);
+    assert_true(criu_labels_prepare(f->images, &request, NULL, &error) < 0);
+    assert_string_equal(error.code, "label-restore");
 }
 
 int main(void)
@@ -322,7 +437,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(unknown_filters_are_refused, begin, end),
         cmocka_unit_test_setup_teardown(missing_filters_are_added, begin, end),
         cmocka_unit_test_setup_teardown(filters_of_another_container_are_replaced, begin, end),
-        cmocka_unit_test_setup_teardown(all_threads_get_a_label, begin, end),
+        cmocka_unit_test_setup_teardown(threads_and_sockets_get_the_label_of_the_target, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_target_without_a_label_removes_the_saved_one, begin, end),
+        cmocka_unit_test_setup_teardown(an_inherited_context_is_not_set_again, begin, end),
+        cmocka_unit_test_setup_teardown(saved_labels_stay_with_their_module, begin, end),
+        cmocka_unit_test_setup_teardown(a_long_context_is_refused, begin, end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
