@@ -14,6 +14,9 @@ test: ## run all tests, with sanitizers, and lint
 check: ## run the tests of the plain build
 	@tools/test --quick
 
+test-vm: build ## test with AppArmor, SELinux and cgroup v2 in a virtual machine (as root)
+	@tests/vm/run
+
 lint: build ## check the source: layers, names, format, scripts, manuals and more
 	@tools/install-dependencies test
 	@tools/lint
@@ -48,4 +51,4 @@ clean: ## remove what was built
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
 
-.PHONY: build demo test check lint format cluster cluster-down install uninstall packages images clean help
+.PHONY: build demo test check test-vm lint format cluster cluster-down install uninstall packages images clean help
