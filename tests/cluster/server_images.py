@@ -34,6 +34,7 @@ def c_library_layer():
     files = [(str(libc.with_name(name))[1:], libc.with_name(name).read_bytes()) for name in names]
     # Only files in a folder "bin" are executable.
     files += [("usr/bin/ld.so", pathlib.Path(loader).read_bytes()), (loader[1:], "/usr/bin/ld.so"),
+              (str(libc.with_name(pathlib.PurePath(loader).name))[1:], "/usr/bin/ld.so"),
               ("etc/debian_version", b"12\n")]
     return images.tar_of(with_parents(files))
 
