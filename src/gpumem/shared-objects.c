@@ -29,7 +29,7 @@ int shared_objects_add(struct shared_objects *objects, uint32_t process, uint32_
 
 /* Orders entries by the open files of their descriptors. The kernel has an order for these, so that
  * equal ones are found without a comparison of all pairs. */
-static int compare_files(const void *a, const void *b)
+static int compare_open_files(const void *a, const void *b)
 {
     const struct shared_object *first = *(struct shared_object *const *)a;
     const struct shared_object *second = *(struct shared_object *const *)b;
@@ -81,12 +81,12 @@ void shared_objects_find(struct shared_objects *objects)
     objects->unmatched = 0;
     for (uint32_t i = 0; i < objects->count; i++)
         sorted[i] = &objects->list[i];
-    qsort(sorted, objects->count, sizeof *sorted, compare_files);
+    qsort(sorted, objects->count, sizeof *sorted, compare_open_files);
     for (uint32_t i = 0, equal; i < objects->count; i += equal) {
         const struct shared_object *best = sorted[i], *maker = NULL;
 
         for (equal = 1; i + equal < objects->count; equal++) {
-            if (compare_files(&sorted[i], &sorted[i + equal]) != 0)
+            if (compare_open_files(&sorted[i], &sorted[i + equal]) != 0)
                 break;
             if (is_better(sorted[i + equal], best))
                 best = sorted[i + equal];
