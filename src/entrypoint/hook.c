@@ -10,32 +10,50 @@
  * that variable themselves.
  *
  * If any of this fails, or the program has no such loader, the command simply starts.
+ *
+ * This uses no C library: in some images, only the program itself knows where that is.
  */
+#include <alloca.h>
 #include <link.h>
-#include <stdlib.h>
-#include <unistd.h>
+#include <sys/syscall.h>
 
 #include "protocol/vocabulary.h"
+
+static long call_kernel(long number, const void *first, const void *second, const void *third)
+{
+#if defined(__x86_64__)
+    __asm__ volatile("syscall"
+                     : "+a"(number)
+                     : "D"(first), "S"(second), "d"(third)
+                     : "rcx", "r11", "memory");
+    return number;
+#elif defined(__aarch64__)
+    register long x8 __asm__("x8") = number, x0 __asm__("x0") = (long)first;
+    register const void *x1 __asm__("x1") = second, *x2 __asm__("x2") = third;
+
+    __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2) : "memory");
+    return x0;
+#else
+#error "no system calls for this architecture"
+#endif
+}
 
 /* glibc passes the arguments of main() to constructors. For a script, they begin with its
  * interpreter, which is as good a command. */
 __attribute__((constructor)) static void become_entrypoint(int count, char **arguments,
                                                            char **environment)
 {
-    char **all;
+    const char **all;
 
     /* Probes and `kubectl exec` have the variable, too. */
-    if (getpid() != 1)
+    if (call_kernel(SYS_getpid, NULL, NULL, NULL) != 1)
         return;
-    all = calloc((size_t)count + 3, sizeof *all);
-    if (!all)
-        return;
-    all[0] = (char *)ENTRYPOINT_INJECTED;
-    all[1] = (char *)"--";
-    for (int i = 0; i < count; i++)
+    all = alloca(((size_t)count + 3) * sizeof *all);
+    all[0] = ENTRYPOINT_INJECTED;
+    all[1] = "--";
+    for (int i = 0; i <= count; i++)
         all[i + 2] = arguments[i];
-    (void)execve(all[0], all, environment);
-    free(all);
+    (void)call_kernel(SYS_execve, all[0], all, environment);
 }
 
 /* With 0, the loader silently unloads this library. */

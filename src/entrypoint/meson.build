@@ -6,8 +6,9 @@ restore_entrypoint = executable('restore-entrypoint', 'main.c', entrypoint_sourc
   include_directories: source_dir, link_args: ['-static'],
   override_options: ['b_sanitize=none', 'b_coverage=false', 'b_pie=false', 'b_lundef=true'],
   install: true, install_dir: libexecdir)
-# Loaded by the C library of other people's images: only its oldest symbols, and no sanitizer.
+# Loaded by the dynamic loader of other people's images: no C library, and nothing that needs one.
 restore_hook = shared_module('restore-hook', 'hook.c', name_prefix: '', include_directories: source_dir,
+  c_args: ['-ffreestanding', '-fno-stack-protector'], link_args: ['-nostdlib', '-Wl,--no-undefined'],
   override_options: ['b_sanitize=none', 'b_coverage=false'], install: true, install_dir: libexecdir)
 install_man(files('../../man/restore-entrypoint.1'))
 foreach name : ['smart-entrypoint', 'smart-entrypoint.sh']

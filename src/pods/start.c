@@ -250,15 +250,15 @@ static void remove_variable_if(json_t *container, const char *name, const char *
 static void undo_container(json_t *container)
 {
     json_t *command = json_object_get(container, "command");
-    size_t words = 0;
+    size_t added = 0;
 
     if (text_equal(json_string_value(json_array_get(command, 0)), ENTRYPOINT_INJECTED))
-        words = 1 + text_equal(json_string_value(json_array_get(command, 1)), "--");
+        added = 1 + text_equal(json_string_value(json_array_get(command, 1)), "--");
     else if (text_equal(json_string_value(json_array_get(command, 3)), WAIT_SCRIPT_NAME))
-        words = 4;
-    if (words == 0 && !container_has_hook(container))
+        added = 4;
+    if (added == 0 && !container_has_hook(container))
         return;
-    while (words-- > 0)
+    while (added-- > 0)
         (void)json_array_remove(command, 0);
     if (json_array_size(command) == 0) {
         (void)json_object_del(container, "command");
