@@ -5,6 +5,7 @@ import os
 import pathlib
 import signal
 
+import compare
 import fault_tools
 import machine
 from fault_tools import kill, tree_of
@@ -181,6 +182,21 @@ class Target:
         self.log = Log(self.container.log)
         self.mounts = machine.read(f"/proc/{self.pid}/mountinfo")
         self.space = link_of(self.pid, "ns/pid")
+        self.noted = None
+
+    def contents(self):
+        """Of the directories in which the counter has files."""
+        root = pathlib.Path(f"/proc/{self.pid}/root")
+        return {(top, name): entry for top in ("data", "etc") if (root / top).exists()
+                for name, entry in compare.read_tree(root / top).items()}
+
+    def note(self):
+        self.noted = self.contents()
+
+    def expect_noted_files(self):
+        now = self.contents()
+        changed = sorted(key for key in {*now, *self.noted} if now.get(key) != self.noted.get(key))
+        check(not changed, f"expected the files that it had before, seen changes of {changed}")
 
     def files(self):
         """Names, with when they were changed."""

@@ -238,6 +238,7 @@ class Suite:
 
     def restore(self, point, how):
         number, target = self.need_snapshot(), self.need_target()
+        target.note()
         done = self.setup.call("restore", "web", "--container-pid", str(target.pid),
                                fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
@@ -246,6 +247,7 @@ class Suite:
     def expect_whole(self, number):
         """After a restore that went wrong."""
         self.target.expect_untouched()
+        self.target.expect_noted_files()
         self.setup.expect_sound(self.setup.snapshots()[-1])
         self.target.restore(number)
 
@@ -366,6 +368,7 @@ class Suite:
 
     def restore_killed(self, point, victim):
         number, target = self.need_snapshot(), self.need_target()
+        target.note()
         running, holder = self.start_until(point, "restore", "web", "--container-pid", str(target.pid))
         done = self.strike(running, holder, victim)
         setup = self.setup
