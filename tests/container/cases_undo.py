@@ -25,10 +25,12 @@ echo kept > /volume/open; exec 5< /volume/open
 exec /volume/workload unix-renamed --dir /volume"""
 
 
-def prepared(case, volume, user, command):
+def prepared(case, volume, user, userns, command):
     """A container with files in /app, which runs a command once they are there."""
+    if userns:  # files below a directory of an unmapped user are not saved
+        os.chown(volume, 100000, 100000)
     container = case.run(usual(case), "busybox", ["sh", "-c", (
-        f"until [ -e /app/go ]; do sleep 0.05; done; {command}")], user=user,
+        f"until [ -e /app/go ]; do sleep 0.05; done; {command}")], user=user, userns=userns,
         mounts=[(volume, "/volume")])
     container.exec("sh", "-ec", PREPARE.format(user=user) + "; touch /app/go", user="0:0")
     return container
@@ -67,12 +69,12 @@ def restore_until(case, target, point, *options):
     return process
 
 
-def failures(case, user):
-    source = prepared(case, volume_with_program(case), user, CHANGES)
+def failures(case, user, userns=False):
+    source = prepared(case, volume_with_program(case), user, userns, CHANGES)
     source.wait_text("ready")
     case.checkpoint_and_end(source)
     volume = volume_with_program(case)
-    target = prepared(case, volume, user, "exec sleep 1000000")
+    target = prepared(case, volume, user, userns, "exec sleep 1000000")
     machine.wait_until(lambda: machine.read(f"/proc/{target.pid}/comm") == "sleep\n", "its sleep")
     case.as_target(target, ["sleep"])
     case.product.may_fail = True
@@ -184,5 +186,6 @@ def progress_file(case):
 def cases():
     yield "undo: failures in a container of root", failures, "0"
     yield "undo: failures in a container of a user", failures, "1000"
+    yield "undo: failures in a user namespace", failures, "0", True
     yield "undo: damaged bulk data", damaged_bulk_data
     yield "undo: the progress file", progress_file

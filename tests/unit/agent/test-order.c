@@ -76,9 +76,22 @@ static void test_refused(void **state)
     assert_true(order_from_json(NULL, &(struct order){0}, NULL) < 0);
 }
 
+/* Another container on the same node would fail in the same way. */
+static void test_class_of_node_is_final(void **state)
+{
+    static const char *const codes[] = {"cpu-lacks-feature", "cuda-gpu-missing", "cuda-gpu-peers",
+                                        "driver-differs", "mount-missing"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
+        assert_true(order_failure_is_final(codes[i]));
+    assert_false(order_failure_is_final("cuda-gpu-full"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_class_of_node_is_final),
         cmocka_unit_test(test_round_trip),
         cmocka_unit_test(test_refused),
     };

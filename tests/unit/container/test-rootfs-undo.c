@@ -76,7 +76,7 @@ static void overwrite(int root, const char *path)
 }
 
 /* A user who may not write to the directory keeps the file, and replaces its contents. */
-static void test_overwritten_in_place(void **state)
+static void test_overwritten_file(void **state)
 {
     const struct credentials user = {.users = {7, 7, 7, 7}, .groups = {7, 7, 7, 7}};
     CLEANUP(close_fd) int archive = fixture_archive();
@@ -120,8 +120,7 @@ static void test_lost_contents(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {ON_BOTH(test_few_descriptors), ON_BOTH(test_hard_links),
-                                       ON_BOTH(test_overwritten_in_place),
-                                       ON_BOTH(test_lost_contents)};
+                                       ON_BOTH(test_overwritten_file), ON_BOTH(test_lost_contents)};
 
     if (!fixture_isolate())
         return 77;
