@@ -15,6 +15,7 @@
  */
 #include <alloca.h>
 #include <link.h>
+#include <stddef.h>
 #include <sys/syscall.h>
 
 #include "protocol/vocabulary.h"
