@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Names the cause of a restore that failed because memory ran out. The step that notices it first
- * only sees that some process is gone. */
+ * only sees that some process is gone. Also records damage in the store. */
 #include "proc/ending.h"
 #include "restore/steps.h"
+#include "store/damage.h"
 
 void restore_explain_failure(const struct restore *restore, struct error *error)
 {
@@ -10,6 +11,9 @@ void restore_explain_failure(const struct restore *restore, struct error *error)
         "criu-died",    "criu-failed",     "helper-died", "memory-refused",
         "process-gone", "restored-killed", NULL};
 
+    if (restore->snapshot && error_is(error, "snapshot-damaged"))
+        store_record_damage(restore->options->store, snapshot_id(restore->snapshot),
+                            snapshot_version(restore->snapshot), error->message);
     /* Without a snapshot, the restore may have failed before it read the count. */
     if (!restore->snapshot || !error_is_one_of(error, symptoms) ||
         oom_kill_count() <= restore->oom_kills)

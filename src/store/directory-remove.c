@@ -17,6 +17,7 @@
 #include "image/layout.h"
 #include "image/tree.h"
 #include "protocol/vocabulary.h"
+#include "store/damage.h"
 #include "store/directory.h"
 #include "store/gc.h"
 #include "store/kept-names.h"
@@ -98,6 +99,7 @@ static int remove_version(const struct store *store, const char *id, int version
     r = hide_version(versions, version, &trash);
     if (r < 0)
         return error_set(error, "snapshot-write", r, "Can't delete '%s@%s'", id, version);
+    store_record_damage(store, id, version, NULL);
     r = fault_point("image-delete", error);
     if (r < 0)
         return r;

@@ -235,6 +235,16 @@ def test_verify_finds_a_flipped_bit(store):
     equal(done.returncode, 4)
     report = json.loads(done.stdout)
     equal((report["sound"], report["findings"][0]["path"]), (False, "bulk"))
+    equal([one["state"] for one in store.json("list")["snapshots"]], ["damaged"])
+    data[40000] ^= 4
+    bulk.write_bytes(data)
+    equal(store.run("verify", "demo").returncode, 0)
+    equal([one["state"] for one in store.json("list")["snapshots"]], ["complete"])
+    data[40000] ^= 4
+    bulk.write_bytes(data)
+    equal(store.run("verify", "demo").returncode, 4)
+    equal(store.run("delete", "demo").returncode, 0)
+    equal(bulk.parents[2].exists(), False, "the directory of the id")
 
 
 def test_bulk_data_is_shown_and_verified(store):

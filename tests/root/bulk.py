@@ -68,5 +68,6 @@ def test_damage_in_a_compressed_extent(part):
         contents = bytearray((bulk / str(shard)).read_bytes())
         contents[offset + stored - (part == "data")] ^= 1
         (bulk / str(shard)).write_bytes(contents)
-        contains(case.product.start("verify", "w").stdout, "does not match its checksum")
         contains(case.product.start("restore", "w", "--detach").stderr, "code: snapshot-damaged")
+        contains(case.product.start("list").stdout, "damaged")
+        contains(case.product.start("verify", "w").stdout, "does not match its checksum")

@@ -9,6 +9,7 @@
 #include "basic/json-build.h"
 #include "basic/log.h"
 #include "kube/object.h"
+#include "store/damage.h"
 #include "store/store.h"
 
 static void note_report(struct reporter *reporter, const char *message)
@@ -42,6 +43,7 @@ static int list_snapshots(const struct operation *operation, json_t *snapshots, 
     struct snapshot_list found = SNAPSHOT_LIST_INIT;
     int r = store_list(operation->store, NULL, &found, error);
 
+    store_show_damage(operation->store, &found);
     for (size_t i = 0; r == 0 && i < found.count; i++)
         (void)json_array_append_new(snapshots, describe_snapshot(&found.entries[i]));
     snapshot_list_done(&found);

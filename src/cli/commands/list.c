@@ -9,6 +9,7 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "store/damage.h"
 #include "store/store.h"
 
 static void print_list_json(const struct snapshot_list *list, const char *root, const char *store)
@@ -70,6 +71,7 @@ int command_list(const struct invocation *invocation, struct error *error)
     r = store_list(store, id, &list, error);
     if (r < 0)
         return r;
+    store_show_damage(store, &list);
     if (id && list.count == 0)
         return error_set(error, "snapshot-missing", 0, "There is no snapshot '%s' in %s", id,
                          invocation->store);

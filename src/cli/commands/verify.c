@@ -10,6 +10,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "image/verify.h"
+#include "store/damage.h"
 #include "store/store.h"
 #include "workload/phases.h"
 
@@ -52,6 +53,15 @@ static void print_report(const struct snapshot *snapshot, const struct verify_re
                  bytes, time);
 }
 
+static void record_result(const struct store *store, const struct snapshot *snapshot,
+                          const struct verify_report *report)
+{
+    CLEANUP(error_done) struct error found = ERROR_INIT;
+
+    (void)verify_report_check(report, &found);
+    store_record_damage(store, snapshot_id(snapshot), snapshot_version(snapshot), found.message);
+}
+
 int command_verify(const struct invocation *invocation, struct error *error)
 {
     CLEANUP(free_store) struct store *store = NULL;
@@ -70,6 +80,7 @@ int command_verify(const struct invocation *invocation, struct error *error)
     reporter_phase_end(invocation->reporter, seconds);
     if (r < 0)
         return r;
+    record_result(store, snapshot, &report);
     /* With --json, damage is a result and not an error, so that only one document is printed. */
     if (invocation->json)
         print_report_json(snapshot, &report, seconds);
