@@ -419,6 +419,19 @@ def test_what_is_stored_is_dealt_with_by_an_agent():
               "--except=warm\n")
 
 
+def test_agents_without_a_store():
+    """With podMount, only the pods have the snapshots"""
+    with Cluster() as cluster:
+        cluster.objects["/api/v1/pods/agent-x"] = ready_pod("agent-x", "system", env={"POD_STORE": "/mine"})
+        for words in (("list",), ("gc", "--keep", "1", "--dry-run")):
+            done = cluster.run(*words, "-n", "usual")
+            equal(done.returncode, 1)
+            contains(done.stderr, "have no volume with snapshots\n", "code: agent-store")
+        cluster.objects["/api/v1/namespaces/usual/pods/agent-x"] = cluster.objects["/api/v1/pods/agent-x"]
+        done = cluster.run("restore", "--checkpoint-id", "warm", manifest=POD)
+        contains(done.stdout, "checkpoint_location=/mine/warm\n")
+
+
 def test_the_command_line_is_checked():
     for words, part in ((("checkpoint", "--namespace", "x"), "needs --manifest FILE"),
                         (("checkpoint", "-f", "x", "--leave-running"), "--leave-running is for this machine"),

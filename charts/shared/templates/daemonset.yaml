@@ -120,6 +120,10 @@ spec:
             # For snapshotctl in this container.
             - name: STASIS_STORE
               value: {{ .Values.storage.pvc.basePath }}
+            {{- else }}
+            # For snapshotctl outside, which prints where a pod has its snapshot.
+            - name: POD_STORE
+              value: {{ .Values.storage.pvc.basePath }}
             {{- end }}
             {{- if .Values.rbac.namespaceRestricted }}
             - name: RESTRICTED_NAMESPACE

@@ -8,7 +8,6 @@
 #include "basic/array.h"
 #include "basic/child.h"
 #include "basic/cleanup.h"
-#include "basic/json-member.h"
 #include "basic/text.h"
 #include "kube/object.h"
 
@@ -22,6 +21,7 @@ static void agent_done(struct agent *agent)
     free(agent->namespace);
     free(agent->node);
     free(agent->store);
+    free(agent->pod_store);
     free(agent->problem);
 }
 
@@ -53,7 +53,7 @@ static const json_t *find_variable(const json_t *pod, const char *name)
  * directories. */
 static char *agent_store_path(const json_t *pod, const char *namespace)
 {
-    const char *store = json_member_text(find_variable(pod, "STASIS_STORE"), "value");
+    const char *store = kube_text(find_variable(pod, "STASIS_STORE"), "value");
 
     if (!store || text_equal(kube_namespace(pod), namespace))
         return text_copy_or_null(store);
@@ -96,12 +96,13 @@ static int add_agents(struct agents *agents, const json_t *pods, const char *nam
             continue;
         if (ARRAY_GROW(agents->agents, agents->count) < 0)
             return error_set(error, "out-of-memory", ENOMEM, "Too many agents");
-        agents->agents[agents->count++] =
-            (struct agent){.pod = text_copy(kube_name(pod)),
-                           .namespace = text_copy(kube_namespace(pod)),
-                           .node = text_copy(node ? node : "no node"),
-                           .store = agent_store_path(pod, namespace),
-                           .problem = agent_problem(pod)};
+        agents->agents[agents->count++] = (struct agent){
+            .pod = text_copy(kube_name(pod)),
+            .namespace = text_copy(kube_namespace(pod)),
+            .node = text_copy(node ? node : "no node"),
+            .store = agent_store_path(pod, namespace),
+            .pod_store = text_copy_or_null(kube_text(find_variable(pod, "POD_STORE"), "value")),
+            .problem = agent_problem(pod)};
     }
     return 0;
 }
@@ -191,7 +192,7 @@ static int wait_for_kubectl(const struct kubectl_call *call, struct error *error
         return error_set(error, "kubectl-missing", 0, "kubectl was killed by signal %d",
                          WTERMSIG(status));
     if (WEXITSTATUS(status) == NOT_FOUND || WEXITSTATUS(status) == NOT_EXECUTABLE)
-        return error_set(error, "kubectl-missing", ENOENT, "Could not run kubectl");
+        return error_set(error, "kubectl-missing", ENOENT, "Could not find or run kubectl");
     return WEXITSTATUS(status);
 }
 

@@ -12,8 +12,9 @@
 
 struct agent {
     char *pod, *namespace, *node;
-    char *store;   /* path of the namespace's snapshots in the agent; NULL: none is mounted */
-    char *problem; /* why the agent does not work; NULL: it works */
+    char *store;     /* path of the namespace's snapshots in the agent; NULL: none is mounted */
+    char *pod_store; /* with podMount: where pods mount their claim; or NULL */
+    char *problem;   /* why the agent does not work; NULL: it works */
 };
 
 struct agents {

@@ -178,7 +178,7 @@ char *cluster_location(const struct cluster *cluster, const json_t *pod, const c
     CLEANUP(agents_done) struct agents agents = {0};
 
     if ((!base || !*base) && agents_find(cluster->client, kube_namespace(pod), &agents, NULL) == 0)
-        base = agents.agents[0].store;
+        base = agents.agents[0].store ? agents.agents[0].store : agents.agents[0].pod_store;
     return text_format("%s/%s", base && *base ? base : STORAGE_DIRECTORY, id);
 }
 
