@@ -23,7 +23,9 @@ struct http_server {
     const struct http_codes *codes;
 
     const char *tls_server_name; /* NULL: the host of `url` */
-    bool insecure;               /* do not verify the certificate of the server */
+    const char
+        *proxy;    /* its URL, which NO_PROXY does not override; NULL: as the environment says */
+    bool insecure; /* do not verify the certificate of the server */
 
     /* Certificate authority, client certificate and key: each is the path of a file or PEM data, or
      * NULL. The default are the authorities that this machine trusts. */

@@ -127,8 +127,12 @@ static char *make_url(struct http_exchange *exchange, const char *target)
 static bool set_url(struct http_exchange *exchange, const char *target, const char *address)
 {
     CLEANUP(free_ptr) char *url = make_url(exchange, target);
+    const char *proxy = exchange->client->server.proxy;
     CURL *easy = exchange->easy;
 
+    if (proxy && (curl_easy_setopt(easy, CURLOPT_PROXY, proxy) ||
+                  curl_easy_setopt(easy, CURLOPT_NOPROXY, "")))
+        return false;
     if (address)
         exchange->addresses = curl_slist_append(NULL, address);
     return !curl_easy_setopt(easy, CURLOPT_URL, url) &&
@@ -174,8 +178,11 @@ int http_exchange_prepare(struct http_exchange *exchange, const struct http_requ
                           struct error *error)
 {
     const char *address = NULL;
-    int r =
-        http_resolver_lookup(exchange->client->resolver, exchange->client->loop, &address, error);
+    /* A proxy resolves the name of the server itself. */
+    int r = exchange->client->server.proxy
+                ? 0
+                : http_resolver_lookup(exchange->client->resolver, exchange->client->loop, &address,
+                                       error);
 
     if (r < 0)
         return r;

@@ -72,6 +72,7 @@ static struct http_server http_server_from_config(const struct kube_config *conf
                                 .kind = "API server",
                                 .codes = &codes,
                                 .tls_server_name = config->tls_server_name,
+                                .proxy = config->proxy,
                                 .insecure = config->insecure,
                                 .ca_file = config->ca_file,
                                 .ca_data = config->ca_data,
@@ -300,7 +301,9 @@ static void start_attempt(struct kube_handle *handle)
     CLEANUP(free_ptr) char *bearer = token ? text_format("Bearer %s", token) : NULL;
     /* Logs are not JSON. The server refuses a request that does not accept their type. */
     const char *accepted = handle->line ? "application/json, */*" : "application/json";
-    struct http_header headers[4] = {{"Accept", accepted}};
+    const json_t *more = client->config ? client->config->headers : NULL;
+    CLEANUP(free_ptr)
+    struct http_header *headers = allocate((4 + json_array_size(more)) * sizeof *headers);
     struct http_header *last = &headers[0];
     struct http_request request = {.method = handle->method,
                                    .target = handle->target,
@@ -308,6 +311,13 @@ static void start_attempt(struct kube_handle *handle)
                                    .body = {handle->body, handle->body_length},
                                    .timeout_msec = left > 1 ? (unsigned)left : 1};
 
+    *last = (struct http_header){"Accept", accepted};
+    for (size_t i = 0; i < json_array_size(more); i++) {
+        const json_t *pair = json_array_get(more, i);
+
+        *++last = (struct http_header){json_string_value(json_array_get(pair, 0)),
+                                       json_string_value(json_array_get(pair, 1))};
+    }
     if (handle->body)
         *++last = (struct http_header){"Content-Type", handle->content_type};
     if (bearer)

@@ -89,6 +89,8 @@ void kube_config_free(struct kube_config *config)
         return;
     free(config->server);
     free(config->tls_server_name);
+    free(config->proxy);
+    json_decref(config->headers);
     free(config->namespace);
     free(config->ca_file);
     free(config->ca_data);

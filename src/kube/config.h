@@ -3,6 +3,7 @@
  * kubeconfig file (kubernetes.io, "Organizing Cluster Access Using kubeconfig Files"). */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -17,6 +18,8 @@ struct credential_plugin;
 struct kube_config {
     char *server;          /* "https://10.0.0.1:6443", without a slash at the end */
     char *tls_server_name; /* NULL: the host of `server` */
+    char *proxy;           /* its URL; NULL: as the environment says */
+    json_t *headers;       /* pairs of name and value, for impersonation; may be NULL */
     char *namespace;       /* default namespace; never NULL */
     bool insecure;         /* do not check the certificate of the server */
 

@@ -108,7 +108,8 @@ static int read_cluster(const json_t *cluster, const char *directory, json_t **r
                         struct error *error)
 {
     json_auto_t *information =
-        json_build("{ss* ss* sb}", "server", kube_text(cluster, "server"), "tls-server-name",
+        json_build("{ss* ss* ss* sb}", "server", kube_text(cluster, "server"), "proxy-url",
+                   kube_text(cluster, "proxy-url"), "tls-server-name",
                    kube_text(cluster, "tls-server-name"), "insecure-skip-tls-verify",
                    text_equal(kube_text(cluster, "insecure-skip-tls-verify"), "true"));
     int r = read_authority(cluster, directory, information, error);

@@ -9,6 +9,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/json-build.h"
 #include "basic/text.h"
 #include "http/base64.h"
 #include "http/printable.h"
@@ -140,6 +141,21 @@ static bool is_server(const char *server)
     return host[3] && host[3] != '/';
 }
 
+/* The URL may contain a password, so the message does not. */
+static int read_proxy(const char *url, struct kube_config *config, struct error *error)
+{
+    if (!url || !*url)
+        return 0;
+    if (text_starts_with(url, "socks5://")) /* as with kubectl, the proxy resolves the name */
+        config->proxy = text_format("socks5h%s", url + strlen("socks5"));
+    else if (text_starts_with(url, "http://") || text_starts_with(url, "https://"))
+        config->proxy = text_copy(url);
+    else
+        return config_error(error, "The setting", "proxy-url",
+                            " must begin with http://, https:// or socks5://");
+    return 0;
+}
+
 static int read_cluster_entry(const json_t *cluster, const char *directory,
                               struct kube_config *config, struct error *error)
 {
@@ -149,9 +165,8 @@ static int read_cluster_entry(const json_t *cluster, const char *directory,
 
     if (!is_server(server))
         return config_error(error, "Invalid URL of an API server:", server ? server : "", "");
-    if (kube_text(cluster, "proxy-url"))
-        return config_error(error, "The setting", "proxy-url",
-                            " is not supported; set HTTPS_PROXY");
+    if (read_proxy(kube_text(cluster, "proxy-url"), config, error) < 0)
+        return -EINVAL;
     config->server = text_copy(server);
     length = strlen(config->server);
     while (config->server[length - 1] == '/')
@@ -168,7 +183,7 @@ static int read_cluster_entry(const json_t *cluster, const char *directory,
 
 static int refuse_plugins(const json_t *user, struct error *error)
 {
-    static const char *const kinds[] = {"auth-provider", "username", "as"};
+    static const char *const kinds[] = {"auth-provider", "username"};
 
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         if (json_is_null(json_object_get(user, kinds[i])) || !json_object_get(user, kinds[i]))
@@ -180,12 +195,51 @@ static int refuse_plugins(const json_t *user, struct error *error)
     return 0;
 }
 
+/* `values`: a text or a list of texts. Returns false if one can't be the value of a header. */
+static bool add_impersonation(json_t *headers, const char *name, json_t *values)
+{
+    json_auto_t *list = json_is_array(values) ? json_incref(values) : json_array();
+    json_t *value;
+    size_t i;
+
+    if (json_is_string(values) && json_string_length(values) > 0)
+        (void)json_array_append(list, values);
+    json_array_foreach(list, i, value)
+    {
+        if (!json_is_string(value) || strpbrk(json_string_value(value), "\r\n"))
+            return false;
+        (void)json_array_append_new(headers, json_build("[sO]", name, value));
+    }
+    return true;
+}
+
+/* kubernetes.io, "User impersonation" */
+static int read_impersonation(const json_t *user, struct kube_config *config, struct error *error)
+{
+    json_t *headers = config->headers = json_array(), *values;
+    bool valid = add_impersonation(headers, "Impersonate-User", kube_get(user, "as")) &&
+                 add_impersonation(headers, "Impersonate-Uid", kube_get(user, "as-uid")) &&
+                 add_impersonation(headers, "Impersonate-Group", kube_get(user, "as-groups"));
+    const char *key;
+
+    json_object_foreach(kube_get(user, "as-user-extra"), key, values)
+    {
+        CLEANUP(free_ptr) char *encoded = kube_encode(key);
+        CLEANUP(free_ptr) char *name = text_format("Impersonate-Extra-%s", encoded);
+
+        valid = valid && add_impersonation(headers, name, values);
+    }
+    return valid ? 0 : config_error(error, "A setting for", "as", " contains invalid characters");
+}
+
 static int read_user_entry(const json_t *user, const json_t *cluster, const char *directory,
                            struct kube_config *config, struct error *error)
 {
     const char *token = kube_text(user, "token");
     int r = refuse_plugins(user, error);
 
+    if (r == 0)
+        r = read_impersonation(user, config, error);
     if (r < 0)
         return r;
     if (token && *token && !kube_token_is_sound(token))
@@ -265,7 +319,7 @@ static int add_config_files(struct config_files *files, const char *list, struct
         if (r < 0)
             return r;
     }
-    return files->count ? 0 : error_set(error, "kube-config", ENOENT, "Could not read %s", list);
+    return files->count ? 0 : error_set(error, "kube-config", ENOENT, "There is no file %s", list);
 }
 
 int kube_config_from_file(const char *path, const char *context, struct kube_config **ret,

@@ -19,11 +19,13 @@ from harness.json_server import JsonHandler
 PROGRAM = program("src/cli/snapshotctl")
 STATUS = "nvidia.com/snapshot-checkpoint-status"
 POD_OF_JOB = "/api/v1/namespaces/usual/pods/worker-checkpoint-x"
+BEHIND_PROXY = "http://api.invalid"
 
 
 class Handler(JsonHandler):
     def do(self):
-        path, _, _ = self.path.partition("?")
+        self.server.cluster.last = self
+        path, _, _ = self.path.removeprefix(BEHIND_PROXY).partition("?")
         length = int(self.headers.get("Content-Length", 0))
         body = json.loads(self.rfile.read(length)) if length else None
         self.answer(*self.server.cluster.handle(self.command, path, body, self.headers))
@@ -40,6 +42,7 @@ class Cluster:
                           "reason": reason, "message": message}
         self.token = token
         self.objects = {}
+        self.last = None  # the handler of the last request
         self.forbidden = None  # a path
         self.job = None  # the last that was created
         self.watched = False  # whether the Job was asked for after its creation
@@ -49,10 +52,12 @@ class Cluster:
         self.config = pathlib.Path(self.directory.name, "config")
         self.write_config({"token": token} if token else {})
 
-    def write_config(self, user):
+    def write_config(self, user, proxy=False):
+        url = f"http://127.0.0.1:{self.server.server_port}"
+        cluster = {"server": BEHIND_PROXY, "proxy-url": url} if proxy else {"server": url}
         self.config.write_text(json.dumps({
             "current-context": "here", "users": [{"name": "me", "user": user}],
-            "clusters": [{"name": "k", "cluster": {"server": f"http://127.0.0.1:{self.server.server_port}"}}],
+            "clusters": [{"name": "k", "cluster": cluster}],
             "contexts": [{"name": "here", "context": {"cluster": "k", "user": "me", "namespace": "usual"}},
                          {"name": "other", "context": {"cluster": "k", "user": "me"}}]}))
 
@@ -279,6 +284,18 @@ def test_a_pod_that_waits(start, waits):
         equal(done.returncode, 0)
         contains(done.stdout, "status=requested\n", "restore_pod=standby\n")
         equal(cluster.objects[path]["metadata"]["labels"]["nvidia.com/snapshot-checkpoint-id"], "warm")
+
+
+def test_a_proxy_and_another_user():
+    with Cluster() as cluster:
+        cluster.write_config({"as": "jane", "as-groups": ["a", "b"], "as-user-extra": {"x/y": ["z"]}}, proxy=True)
+        equal(cluster.run("restore", "--checkpoint-id", "warm", manifest=POD).returncode, 0)
+        contains(cluster.last.path, f"{BEHIND_PROXY}/api/v1/")
+        equal([one for one in cluster.last.headers.items() if one[0].startswith("Impersonate-")],
+              [("Impersonate-User", "jane"), ("Impersonate-Group", "a"), ("Impersonate-Group", "b"),
+               ("Impersonate-Extra-x%2Fy", "z")])
+        cluster.write_config({"as": "jane\nAuthorization: x"})
+        contains(cluster.run("restore", "--checkpoint-id", "warm", manifest=POD).stderr, "code: kube-config")
 
 
 def test_credentials_by_a_program():
