@@ -210,18 +210,6 @@ static char **default_exclusions(void)
     return copy;
 }
 
-static char *find_exec_command(void)
-{
-    const char *namespace = getenv("POD_NAMESPACE");
-    const char *daemonset = getenv("DAEMONSET_NAME");
-
-    if (!namespace || !*namespace || !daemonset || !*daemonset)
-        return NULL;
-    /* The DaemonSet instead of this pod: each of its agents has the volume, and the name of a pod
-     * changes with the next upgrade. */
-    return text_format("kubectl exec -n %s daemonset/%s --", namespace, daemonset);
-}
-
 static struct agent_settings default_settings(void)
 {
     const char *node = getenv("NODE_NAME");
@@ -232,7 +220,7 @@ static struct agent_settings default_settings(void)
         .node = node && *node ? text_copy(node) : NULL,
         .restricted_namespace = namespace && *namespace ? text_copy(namespace) : NULL,
         .runtime_endpoint = socket && *socket ? text_copy(socket) : NULL,
-        .exec_command = find_exec_command(),
+        .of_chart = getenv("DAEMONSET_NAME") != NULL,
         .base_path = text_copy(STORAGE_DIRECTORY),
         .state_directory = text_copy("/run/stasis/agent"),
         .listen_address = text_copy(":8080"),
@@ -366,17 +354,6 @@ int agent_settings_prepare_store(const struct agent_settings *settings, struct e
                  : 0;
 }
 
-char *agent_settings_command(const struct agent_settings *settings, const char *namespace)
-{
-    CLEANUP(free_ptr) char *store = agent_settings_store(settings, namespace);
-
-    if (!settings->exec_command || settings->pod_mount)
-        return NULL;
-    if (text_equal(store, settings->base_path)) /* which is the default there */
-        return text_format("%s snapshotctl", settings->exec_command);
-    return text_format("%s snapshotctl --store %s", settings->exec_command, store);
-}
-
 int agent_settings_read(const char *path, struct agent_settings *ret_settings, struct error *error)
 {
     struct agent_settings settings = default_settings();
@@ -403,7 +380,6 @@ void agent_settings_done(struct agent_settings *settings)
     free(settings->node);
     free(settings->restricted_namespace);
     free(settings->home_namespace);
-    free(settings->exec_command);
     free(settings->base_path);
     free(settings->state_directory);
     free(settings->runtime_endpoint);

@@ -18,7 +18,7 @@ struct agent_settings {
     char *node;                 /* $NODE_NAME */
     char *restricted_namespace; /* $RESTRICTED_NAMESPACE; NULL: all */
     char *home_namespace;       /* of the agent, or the one that it is restricted to */
-    char *exec_command;         /* runs a program in an agent's container; NULL: not known */
+    bool of_chart;              /* `kubectl snapshot` finds this agent */
     char *base_path;            /* directory of the snapshots */
     bool pod_mount;             /* in a volume of each pod, instead of the agent's own */
     char *state_directory;      /* for the journal and CRIU's logs; on a file system that a reboot
@@ -67,10 +67,5 @@ char *agent_settings_store(const struct agent_settings *settings, const char *na
  * pods. Called at the start, so that an unusable store is reported before the first capture.
  * "agent-config" */
 int agent_settings_prepare_store(const struct agent_settings *settings, struct error *error);
-
-/* The command by which a user runs snapshotctl in an agent's container, on the snapshots of a
- * namespace. NULL if it is not known, or if the snapshots are in volumes of the pods. The caller
- * frees it. */
-char *agent_settings_command(const struct agent_settings *settings, const char *namespace);
 
 void agent_settings_done(struct agent_settings *settings);

@@ -345,12 +345,13 @@ def test_shape_needs_no_cluster():
     assert "securityContext" not in job["spec"]["template"]["spec"], job
 
 
-def test_a_pod_keeps_its_seccomp_profile():
-    own = {"type": "RuntimeDefault"}
+@pytest.mark.parametrize("kind", ["RuntimeDefault", "Unconfined"])
+def test_a_pod_keeps_its_seccomp_profile(kind):
+    own = {"type": kind}
     pod = {"kind": "Pod", "metadata": {"name": "one"}, "spec": {
         "securityContext": {"seccompProfile": own}, "containers": [{"name": "main", "image": "i"}]}}
     for source in ((), ("--source",)):
-        for words, expected, note in (((), own, True), (("--seccomp", "none"), own, False),
+        for words, expected, note in (((), own, kind == "Unconfined"), (("--seccomp", "none"), own, False),
                                       (("--seccomp", "a"), {"type": "Localhost", "localhostProfile": "a"}, False)):
             done = subprocess.run([PROGRAM, "--json", "shape", "-f", "-", "--checkpoint-id", "x", *source, *words],
                                   text=True, input=json.dumps(pod), capture_output=True, env={"HOME": "/nowhere"},

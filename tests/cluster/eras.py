@@ -12,6 +12,7 @@ sys.dont_write_bytecode = True
 import product  # noqa: E402
 import pages  # noqa: E402
 import shapes  # noqa: E402
+import snapshotctl  # noqa: E402
 import suite  # noqa: E402
 from api import wait_until  # noqa: E402
 from eras_groups import test_group  # noqa: E402
@@ -268,11 +269,11 @@ def test_cure(cluster, product_):
     save(cluster, "listed", "control")
     shapes.apply(cluster, NAMESPACE, shapes.pod("mistyped", "control", "listde"))
     message = wait_event(cluster, "mistyped", "RestoreFailed")
-    command = re.search("`kubectl ([^`]*)`", message)
+    command = re.search("`kubectl snapshot ([^`]*)`", message)
     expect(command, f"a command of kubectl in {message!r}")
-    seen = cluster.kubectl(*shlex.split(command[1]))
-    expect(re.search(r"^listed +1 ", seen.stdout, re.M), f"the snapshot, seen {seen.stdout!r}")
-    expect(not seen.stderr, f"no other word, seen {seen.stderr!r}")
+    _, out, err = snapshotctl.run(cluster, *shlex.split(command[1]))
+    expect(re.search(r"^listed +1 ", out, re.M), f"the snapshot, seen {out!r}")
+    expect(not err, f"no other word, seen {err!r}")
 
 
 # Can't stand what is different in a copy.

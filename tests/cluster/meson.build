@@ -11,6 +11,7 @@ clusters = {'standalone': 1, 'eras': 2, 'variables': 1, 'checkpoints': 1}
 foreach name, part : clusters
   test(name, python,
     args: [harness_program, files(name + '.py'), '--images', meson.current_build_dir() / 'images'],
+    env: {'SNAPSHOTCTL': snapshotctl.full_path()},
     suite: ['cluster', f'cluster-@part@'], protocol: 'tap', is_parallel: false, timeout: 1800)
 endforeach
 test('snapshotctl in a real cluster', python,

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests of eras.py: a pod is restored only from a snapshot of its own template."""
 import json
+import re
 
 import shapes
 from api import wait_until
@@ -58,6 +59,7 @@ def test_template(cluster, product_):
     expect_restored(cluster, "same", model)
     wait_event(cluster, "same", "RestoreSucceeded")
     expect("template" not in str(events_of(cluster, "same")), f"seen {events_of(cluster, 'same')}")
+    expect(not re.search(r"\.\d{16}", product_.logs()), "no digits without meaning in the log")
     manifest = next((product_.store() / "fitted").rglob("manifest.json")).read_text()
     expect("/keys" in json.loads(manifest)["container"]["template"]["volumes"] and "key-one" not in manifest,
            f"a record without values in {manifest}")

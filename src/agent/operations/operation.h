@@ -4,7 +4,7 @@
  * continues if the agent ends. It also notifies the workload where that must not wait for an agent.
  *
  * A result is a JSON object with "ok". A failure also has "code", "message" and "cure". Optional:
- * "snapshot", "path", "bytes", "seconds", "frozen_seconds", "phases", "pid", "container_id",
+ * "id", "snapshot", "path", "bytes", "seconds", "frozen_seconds", "phases", "pid", "container_id",
  * "first_process" (of the container), "snapshots", "notes" (warnings for the user),
  * "differences" (from the source of a snapshot that exists already),
  * "already" (there was nothing to do), "not_running" (no attempt was made, as the container does

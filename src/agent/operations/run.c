@@ -101,8 +101,10 @@ json_t *operation_run(struct order *order, const struct outcome *outcome,
     interrupt_catch(); /* a cancelled operation ends with a result, and does not count as lost */
     r = run_order(&operation, &error);
     (void)json_object_set_new(operation.result, "ok", json_boolean(r == 0));
-    if (r < 0)
+    if (r < 0) {
         error_to_json(&error, operation.result);
+        (void)json_object_set_new(operation.result, "id", json_string(order->id));
+    }
     operation_query_done(&operation);
     operation_close_store(&operation);
     container_done(&operation.container);

@@ -58,7 +58,8 @@ static void count_result(struct reconciler *reconciler, const struct effect *eff
 {
     const struct pod *pod = effect->pod;
     bool ok = json_is_true(json_object_get(effect->result, "ok"));
-    CLEANUP(free_ptr) char *result = json_dumps(effect->result, JSON_COMPACT);
+    CLEANUP(free_ptr)
+    char *result = json_dumps(effect->result, JSON_COMPACT | JSON_REAL_PRECISION(9));
 
     metrics_count_result(reconciler->metrics, effect->request.kind, effect->result);
     log_fields(ok ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR,
@@ -74,7 +75,8 @@ static void count_prefetch(struct reconciler *reconciler, const struct effect *e
     bool ok = json_is_true(json_object_get(effect->result, "ok"));
     /* A restore works without a prefetch, so only users who asked for one hear of it. */
     bool asked = pod_annotation(pod, ANNOTATION_PREFETCH) != NULL;
-    CLEANUP(free_ptr) char *result = json_dumps(effect->result, JSON_COMPACT);
+    CLEANUP(free_ptr)
+    char *result = json_dumps(effect->result, JSON_COMPACT | JSON_REAL_PRECISION(9));
 
     metrics_count_prefetch(reconciler->metrics, effect->result);
     if (asked)

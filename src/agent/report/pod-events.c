@@ -27,37 +27,73 @@ static bool is_about_snapshots(const char *command)
     return false;
 }
 
-static char *adapt_commands_to_cluster(const char *cure, const char *command)
+/* The advice for a pod, where that of the catalogue needs a command line. */
+static const char *find_cure(const char *code)
 {
-    static const char program[] = "snapshotctl";
-    struct buffer text = BUFFER_INIT(CURE_MAXIMUM);
-    const char *found;
+    static const struct {
+        const char *code, *cure;
+    } cures[] = {
+        {"snapshot-damaged",
+         "Take a new snapshot, with another id or version. Or copy the damaged files from a "
+         "backup: "
+         "`snapshotctl verify ID` lists them. If `snapshotctl list ID` shows a complete version, "
+         "the pod's annotation " ANNOTATION_VERSION " selects it."},
+        {"group-incomplete",
+         "Save the group again, or select an earlier version in the annotation " ANNOTATION_VERSION
+         " of each member."},
+        {"group-timeout", "Start one pod for each rank, and check that each gets a node."},
+        {"target-image",
+         "Take a snapshot of the new image, with a new id, or use the image that `snapshotctl "
+         "inspect ID` shows. If the relevant files are identical, give the pod the "
+         "annotation " ANNOTATION_SKIP_COMPATIBILITY "=true."},
+        {"io-uring-in-use",
+         "Give the pod a seccomp profile that blocks io_uring: that of the chart, or "
+         "RuntimeDefault "
+         "with CRI-O or with containerd 2.0 and newer. Most programs then use epoll."},
+    };
+    const struct catalogue_entry *entry = catalogue_find(code);
 
-    /* Commands of the catalogue run on the machine with the snapshots. A user who reads an event is
-     * on another one. So `command`, which runs snapshotctl in an agent's container, replaces
-     * "snapshotctl". */
-    while ((found = strstr(cure, program))) {
-        const char *behind = found + strlen(program);
-        bool replaced = *behind == ' ' && is_about_snapshots(behind + 1);
-
-        (void)buffer_printf(&text, "%.*s%s", (int)(found - cure), cure,
-                            replaced ? command : program);
-        cure = behind;
+    for (size_t i = 0; i < sizeof cures / sizeof cures[0]; i++) {
+        if (text_equal(code, cures[i].code))
+            return cures[i].cure;
     }
-    (void)buffer_printf(&text, "%s", cure);
+    return entry ? entry->cure : NULL;
+}
+
+/* Commands of the catalogue run on the machine with the snapshots. A user who reads an event is on
+ * another one, and asks an agent of `namespace`. That and `id` may be NULL. */
+static char *adapt_commands_to_cluster(const char *cure, const char *namespace, const char *id)
+{
+    static const char program[] = "snapshotctl ";
+    struct buffer text = BUFFER_INIT(CURE_MAXIMUM);
+
+    while (*cure) {
+        if (namespace && text_starts_with(cure, program) &&
+            is_about_snapshots(cure + strlen(program))) {
+            const char *command = cure + strlen(program);
+            int length = (int)strcspn(command, " `");
+
+            (void)buffer_printf(&text, "kubectl snapshot %.*s -n %s", length, command, namespace);
+            cure = command + length;
+        } else if (id && text_starts_with(cure, " ID`")) {
+            (void)buffer_printf(&text, " %s", id);
+            cure += strlen(" ID");
+        } else {
+            (void)buffer_append(&text, cure++, 1);
+        }
+    }
     return text.data;
 }
 
 static char *error_text(const struct agent_settings *settings, const struct pod *pod,
-                        const struct error *error)
+                        const char *id, const struct error *error)
 {
-    const struct catalogue_entry *entry = catalogue_find(error->code);
+    const char *general = find_cure(error->code);
+    bool has_store = pod && settings->of_chart && !settings->pod_mount;
     CLEANUP(free_ptr) char *tag = text_format(" [%s]", error->code);
     CLEANUP(free_ptr)
-    char *command = pod ? agent_settings_command(settings, pod->namespace) : NULL;
-    CLEANUP(free_ptr)
     char *cure =
-        entry ? adapt_commands_to_cluster(entry->cure, command ? command : "snapshotctl") : NULL;
+        general ? adapt_commands_to_cluster(general, has_store ? pod->namespace : NULL, id) : NULL;
 
     return text_format("%s%s%s%s", error->message, text_ends_with(error->message, tag) ? "" : tag,
                        cure ? " " : "", cure ? cure : "");
@@ -99,7 +135,7 @@ char *pod_events_result_text(const struct agent_settings *settings, const struct
     if (json_is_true(json_object_get(result, "ok")))
         return success_text(kind, result);
     (void)error_from_json(result, &error);
-    text = error_text(settings, pod, &error);
+    text = error_text(settings, pod, kube_text(result, "id"), &error);
     error_done(&error);
     return text;
 }
@@ -117,7 +153,7 @@ static char *prefetch_text(const struct agent_settings *settings, const struct p
             "Snapshot %s is in memory: %s read in %.2f s%s%s", kube_text(result, "snapshot"), size,
             json_number_value(json_object_get(result, "seconds")), pin ? ", " : "", pin ? pin : "");
     (void)error_from_json(result, &error);
-    text = error_text(settings, pod, &error);
+    text = error_text(settings, pod, kube_text(result, "id"), &error);
     error_done(&error);
     return text;
 }
@@ -141,7 +177,7 @@ void pod_events_record_invalid(struct kube_recorder *recorder,
                                const struct agent_settings *settings, const struct pod *pod,
                                const struct error *error)
 {
-    CLEANUP(free_ptr) char *message = error_text(settings, pod, error);
+    CLEANUP(free_ptr) char *message = error_text(settings, pod, NULL, error);
 
     record_event(recorder, pod, KUBE_EVENT_WARNING, "SnapshotRequestInvalid", message);
 }

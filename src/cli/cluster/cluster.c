@@ -159,11 +159,10 @@ void cluster_choose_seccomp(const struct invocation *invocation, json_t *pod)
         return;
     if (option_given(invocation, "seccomp"))
         (void)json_object_del(security, "seccompProfile");
-    else
+    else if (text_equal(kube_text(security, "seccompProfile", "type"), "Unconfined"))
         reporter_note(invocation->reporter,
-                      "The pod keeps its own seccomp profile. If that allows io_uring, as "
-                      "RuntimeDefault does in containerd before 2.0, programs that use it can't be "
-                      "saved");
+                      "The pod keeps its own seccomp profile, which allows io_uring. Programs that "
+                      "use it can't be saved");
 }
 
 enum pod_readiness cluster_readiness(const struct invocation *invocation)

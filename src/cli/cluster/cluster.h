@@ -52,8 +52,8 @@ int cluster_read_containers(const struct invocation *invocation, char ***ret_nam
 /* --seccomp, or NULL for "none". */
 const char *cluster_seccomp(const struct invocation *invocation);
 
-/* Removes the pod's own seccomp profile if --seccomp names another one, and otherwise notes that it
- * stays. `pod`: a tree with `spec`. */
+/* Removes the pod's own seccomp profile if --seccomp names another one, and otherwise notes if it
+ * blocks nothing. `pod`: a tree with `spec`. */
 void cluster_choose_seccomp(const struct invocation *invocation, json_t *pod);
 
 /* --ready-by. */

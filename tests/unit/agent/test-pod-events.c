@@ -11,14 +11,13 @@
 #include "agent/report/pod-events.h"
 #include "basic/cleanup.h"
 
-#define EXEC "kubectl exec -n home daemonset/chrek-agent --"
-
-static char home[] = "home", other[] = "other", base[] = "/checkpoints", command[] = EXEC;
+static char home[] = "home", other[] = "other", base[] = "/checkpoints";
 
 static char *text_of(const struct agent_settings *settings, char *namespace, const char *code)
 {
     struct pod pod = {.namespace = namespace};
-    json_t *result = json_pack("{sb ss ss}", "ok", 0, "code", code, "message", "It failed");
+    json_t *result =
+        json_pack("{sb ss ss ss}", "ok", 0, "id", "llm", "code", code, "message", "It failed");
     char *text = pod_events_result_text(settings, namespace ? &pod : NULL, REQUEST_RESTORE, result);
 
     json_decref(result);
@@ -36,22 +35,21 @@ static void expect_part(const struct agent_settings *settings, char *namespace, 
 
 static void test_commands(void **state)
 {
-    struct agent_settings settings = {
-        .home_namespace = home, .base_path = base, .exec_command = command};
+    struct agent_settings settings = {.home_namespace = home, .base_path = base, .of_chart = true};
 
     (void)state;
     expect_part(&settings, home, "snapshot-missing",
-                "It failed [snapshot-missing] Run `" EXEC " snapshotctl list` ");
-    expect_part(&settings, other, "snapshot-missing",
-                "`" EXEC " snapshotctl --store /checkpoints/.namespaces/other list`");
-    expect_part(&settings, home, "snapshot-damaged", "`" EXEC " snapshotctl verify ID` lists");
+                "It failed [snapshot-missing] Run `kubectl snapshot list -n home` ");
+    expect_part(&settings, other, "snapshot-missing", "`kubectl snapshot list -n other`");
+    expect_part(&settings, home, "snapshot-damaged", "`kubectl snapshot verify -n home llm` lists");
+    expect_part(&settings, home, "snapshot-damaged", "nvidia.com/snapshot-artifact-version");
+    expect_part(&settings, home, "io-uring-in-use", "seccomp profile");
 }
 
 /* Commands that don't work in an agent's container stay unchanged. */
 static void test_left_alone(void **state)
 {
-    struct agent_settings settings = {
-        .home_namespace = home, .base_path = base, .exec_command = command};
+    struct agent_settings settings = {.home_namespace = home, .base_path = base, .of_chart = true};
 
     (void)state;
     expect_part(&settings, home, "criu-missing", "Run `snapshotctl setup`");
@@ -59,7 +57,7 @@ static void test_left_alone(void **state)
     settings.pod_mount = true;
     expect_part(&settings, home, "snapshot-missing", "Run `snapshotctl list`");
     settings.pod_mount = false;
-    settings.exec_command = NULL;
+    settings.of_chart = false;
     expect_part(&settings, home, "snapshot-missing", "Run `snapshotctl list`");
 }
 

@@ -252,34 +252,19 @@ static void test_prepare_store(void **state)
     free(parent);
 }
 
-static void expect_command(const char *configuration, const char *wanted)
+/* Only the chart sets the name of the DaemonSet. */
+static void test_chart(void **state)
 {
     struct agent_settings settings;
-    char *command;
 
-    expect_read(configuration, &settings);
-    command = agent_settings_command(&settings, "home");
-    if (wanted)
-        assert_string_equal(command, wanted);
-    else
-        assert_null(command);
-    free(command);
-    agent_settings_done(&settings);
-}
-
-/* Only the chart sets the name of the DaemonSet. */
-static void test_command(void **state)
-{
     (void)state;
-    expect_command("", NULL);
-    assert_int_equal(setenv("POD_NAMESPACE", "home", 1), 0);
+    expect_read("", &settings);
+    assert_false(settings.of_chart);
+    agent_settings_done(&settings);
     assert_int_equal(setenv("DAEMONSET_NAME", "chrek-agent", 1), 0);
-    expect_command("", "kubectl exec -n home daemonset/chrek-agent -- snapshotctl");
-    expect_command("agent: {restrictedNamespace: other}",
-                   "kubectl exec -n home daemonset/chrek-agent -- snapshotctl --store "
-                   "/checkpoints/.namespaces/home");
-    expect_command("storage: {accessMode: podMount}", NULL);
-    assert_int_equal(unsetenv("POD_NAMESPACE"), 0);
+    expect_read("", &settings);
+    assert_true(settings.of_chart);
+    agent_settings_done(&settings);
     assert_int_equal(unsetenv("DAEMONSET_NAME"), 0);
 }
 
@@ -306,7 +291,7 @@ int main(void)
         cmocka_unit_test(test_defaults),      cmocka_unit_test(test_chrek_file),
         cmocka_unit_test(test_snapshot_file), cmocka_unit_test(test_refused),
         cmocka_unit_test(test_no_node),       cmocka_unit_test(test_addresses),
-        cmocka_unit_test(test_store),         cmocka_unit_test(test_command),
+        cmocka_unit_test(test_store),         cmocka_unit_test(test_chart),
         cmocka_unit_test(test_store_url),     cmocka_unit_test(test_prepare_store),
     };
 
