@@ -8,7 +8,8 @@
 
 #include "basic/text.h"
 
-int error_set(struct error *error, const char *code, int number, const char *format, ...)
+int error_record(struct error *error, const char *code, int number, bool chosen, const char *format,
+                 ...)
 {
     int positive = number < 0 ? -number : number;
     va_list arguments;
@@ -18,7 +19,7 @@ int error_set(struct error *error, const char *code, int number, const char *for
         va_start(arguments, format);
         message = text_vformat(format, arguments);
         va_end(arguments);
-        if (positive) {
+        if (positive && (!chosen || positive == ENOMEM)) {
             char *whole = text_format("%s: %s", message, strerror(positive));
 
             free(message);

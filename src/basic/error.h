@@ -19,11 +19,20 @@ struct error {
 
 /*
  * Records a failure and replaces an error that was recorded before. `code` is a static string.
- * `number` is an errno of either sign, whose text is appended to the message, or 0. `error` may be
- * NULL. Returns -|number|, or -EIO when `number` is 0; callers write `return error_set(...)`.
+ * `number` is an errno of either sign, or 0. `error` may be NULL. Returns -|number|, or -EIO when
+ * `number` is 0; callers write `return error_set(...)`.
+ *
+ * The text of an errno from a failed call is appended to the message. A constant such as EINVAL is
+ * only the result that the caller has chosen, and the message has to give the reason. The exception
+ * is ENOMEM.
  */
-int error_set(struct error *error, const char *code, int number, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+#define error_set(error, code, number, ...) \
+    error_record(error, code, number,       \
+                 __builtin_choose_expr(__builtin_constant_p(number), true, false), __VA_ARGS__)
+
+/* For error_set(). __builtin_choose_expr makes `chosen` independent of the optimizer. */
+int error_record(struct error *error, const char *code, int number, bool chosen, const char *format,
+                 ...) __attribute__((format(printf, 5, 6)));
 
 /* Prefixes the message with "context: " if an error is recorded. Returns `result` unchanged. */
 int error_wrap(struct error *error, int result, const char *format, ...)

@@ -149,7 +149,8 @@ static int verify_process(struct open_process *open_process, struct destination 
         if (r < 0)
             return r;
         if (process.start_time != destination->start_time)
-            return error_set(error, "process-gone", ESRCH, "Can't restore memory of process %d",
+            return error_set(error, "process-gone", ESRCH,
+                             "Can't restore memory of process %d: it has ended",
                              (int)destination->pid);
         open_process->destination = destination;
     }

@@ -285,7 +285,8 @@ int workload_claim(const char *state, const char *name, const struct workload_or
             break;
         r = 0;
         if (attempt == CLAIM_ATTEMPTS - 1)
-            r = error_set(error, "system", EAGAIN, "Can't claim the name %s", name);
+            r = error_set(error, "system", EAGAIN, "Can't claim the name %s: others keep taking it",
+                          name);
     }
     if (r == 0)
         remove_ended(state);

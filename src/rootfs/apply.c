@@ -258,7 +258,8 @@ static int check_read_only_target(struct apply *apply, struct error *error)
     while ((r = rootfs_reader_next(&apply->reader, &entry, error)) > 0) {
         if (!is_needless_mount_point(apply, &entry) &&
             rootfs_entry_would_change(&apply->target, &entry))
-            return error_set(error, "rootfs-read-only", EROFS, "Can't write /%s", entry.path);
+            return error_set(error, "rootfs-read-only", EROFS,
+                             "Can't write /%s: the file system is read-only", entry.path);
     }
     return r;
 }

@@ -221,7 +221,7 @@ static int add_file_segments(struct save_job *job, const struct large_file *file
     }
     /* A file that was truncated meanwhile would look as if it ended with a hole. */
     if (r == 0 && (fstat(file->fd, &st) < 0 || (uint64_t)st.st_size < file->size))
-        r = error_set(error, "rootfs-save", EBUSY, "Can't save /%s", file->path);
+        r = error_set(error, "rootfs-save", EBUSY, "Can't save /%s: it became shorter", file->path);
     return r;
 }
 

@@ -73,8 +73,8 @@ static int set_attribute(struct rootfs_target *target, const char *object,
         memcpy(target->value, value, length);
     r = attribute_to_outside(target->ids, name, target->value, &length);
     if (r == -EOVERFLOW || r > 0)
-        return error_set(error, "rootfs-owner", EOVERFLOW, "Can't set %s of /%s", name,
-                         entry->path);
+        return error_set(error, "rootfs-owner", EOVERFLOW,
+                         "Can't set %s of /%s: the target lacks an id in it", name, entry->path);
     if (r == 0 && setxattr(object, name, target->value, length, 0) < 0 &&
         !is_beyond_rights(target, errno))
         r = -errno;

@@ -24,7 +24,7 @@ static int read_whole(struct store_version *version, const char *path, size_t ma
     if (r < 0)
         return r;
     if (size.bytes > maximum)
-        return error_set(error, "snapshot-damaged", EFBIG, "Can't read '%s'", path);
+        return error_set(error, "snapshot-damaged", EFBIG, "'%s' is too large", path);
     data = malloc((size_t)size.bytes + 1);
     if (!data)
         return error_set(error, "out-of-memory", ENOMEM, "Can't read '%s'", path);

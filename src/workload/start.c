@@ -471,7 +471,8 @@ static int check_directory(const struct workload_request *request, struct error 
     return S_ISDIR(st.st_mode)
                ? 0
                : error_set(error, "directory-missing", ENOTDIR,
-                           "Can't use the working directory %s", request->directory);
+                           "Can't use the working directory %s: it is not a directory",
+                           request->directory);
 }
 
 int workload_start(const struct workload_request *request, struct workload *ret_workload,

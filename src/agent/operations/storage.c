@@ -49,7 +49,7 @@ static int find_volume(const struct operation *operation, const struct container
             return 0;
         break;
     }
-    return claim_error(operation, error, EINVAL, "is not a volume in the running container");
+    return claim_error(operation, error, 0, "is not a volume in the running container");
 }
 
 static bool has_mapped_ids(const struct mount *mount)

@@ -164,8 +164,8 @@ int preflight_report_error(const struct preflight_report *report, struct error *
         append_refusal(&message, &report->findings[i]);
     if (refusals > REFUSALS_IN_MESSAGE)
         (void)buffer_printf(&message, "; and %zu more", refusals - REFUSALS_IN_MESSAGE);
-    r = error_set(error, report->findings[0].code, 0, "%s", message.data ? message.data : "");
+    r = error_set(error, report->findings[0].code, EOPNOTSUPP, "%s",
+                  message.data ? message.data : "");
     buffer_done(&message);
-    /* Passing EOPNOTSUPP to error_set() would append its text to the message. */
-    return r == -EIO ? -EOPNOTSUPP : r;
+    return r;
 }

@@ -136,7 +136,8 @@ static int launch_nsrestore(struct container_restore *restore, const char *progr
     int output[2], r;
 
     if (strlen(program) >= sizeof order.program)
-        return error_set(error, "system", ENAMETOOLONG, "Can't start %s", program);
+        return error_set(error, "system", ENAMETOOLONG, "Can't start %s: a path is too long",
+                         program);
     if (pipe2(output, O_CLOEXEC) < 0)
         return error_set(error, "system", errno, "Can't create a pipe");
     memcpy(order.program, program, strlen(program) + 1);

@@ -105,6 +105,22 @@ static void test_message_sender(void **state)
     assert_int_equal(waitpid(child, NULL, 0), child);
 }
 
+static void test_only_a_failed_call_has_an_errno_text(void **state)
+{
+    struct error error = ERROR_INIT;
+    int of_call = -ENOENT;
+
+    (void)state;
+    assert_int_equal(error_set(&error, "agent-missing", ENOENT, "No agent"), -ENOENT);
+    assert_string_equal(error.message, "No agent");
+    assert_int_equal(error.number, ENOENT);
+    assert_int_equal(error_set(&error, "system", of_call, "Can't open a"), -ENOENT);
+    assert_string_equal(error.message, "Can't open a: No such file or directory");
+    (void)error_set(&error, "out-of-memory", ENOMEM, "Can't list");
+    assert_string_equal(error.message, "Can't list: Cannot allocate memory");
+    error_done(&error);
+}
+
 static void test_error_travels_whole(void **state)
 {
     struct error_packet *packet = malloc(sizeof *packet);
@@ -145,7 +161,7 @@ static void test_error_in_json(void **state)
     assert_int_equal(error_from_json(object, &received), -EPERM);
     assert_string_equal(received.code, "not-root");
     assert_int_equal(received.number, EPERM);
-    assert_true(strncmp(received.message, "bytes \xef\xbf\xbd: ", 11) == 0);
+    assert_string_equal(received.message, "bytes \xef\xbf\xbd");
     assert_int_equal(error_from_json(object, NULL), -EPERM);
 
     /* Errors that another version or another program has written. */
@@ -182,6 +198,7 @@ int main(void)
         cmocka_unit_test(test_message_without_room),
         cmocka_unit_test(test_message_waits),
         cmocka_unit_test(test_message_sender),
+        cmocka_unit_test(test_only_a_failed_call_has_an_errno_text),
         cmocka_unit_test(test_error_travels_whole),
         cmocka_unit_test(test_error_in_json),
         cmocka_unit_test(test_array_grows),

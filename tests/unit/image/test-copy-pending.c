@@ -193,12 +193,12 @@ static void fail_at(enum point point, bool sink, unsigned threads)
         {[OPEN] = {-EIO, "copy-read", "made to fail"},
          [BEGIN] = {-EIO, "copy-read", "made to fail"},
          [SUBMIT] = {-EIO, "copy-read", "Can't read object 0 at byte 1966080:"},
-         [COMPLETE] = {-ENOSPC, "disk-full", "Can't read object 0 at byte 2000000: made to fail:"},
+         [COMPLETE] = {-ENOSPC, "disk-full", "Can't read object 0 at byte 2000000: made to fail"},
          [END] = {-EIO, "copy-read", "made to fail"}},
         {[OPEN] = {-EIO, "copy-read", "made to fail"},
          [BEGIN] = {-EIO, "copy-read", "made to fail"},
          [SUBMIT] = {-EIO, "copy-write", "Can't write object 0 at byte 1966080:"},
-         [COMPLETE] = {-ENOSPC, "disk-full", "Can't write object 0 at byte 2000000: made to fail:"},
+         [COMPLETE] = {-ENOSPC, "disk-full", "Can't write object 0 at byte 2000000: made to fail"},
          [END] = {-EIO, "copy-read", "made to fail"}}};
     struct error error = ERROR_INIT;
     struct bench bench;
