@@ -234,7 +234,7 @@ static json_t *describe_volume(const struct template_subject *subject, const jso
 
 static bool is_added_mount(const struct template_subject *subject, const char *path)
 {
-    static const char *const added[] = {CONTROL_DIRECTORY, "/snapshot-entrypoint", "/dev/shm",
+    static const char *const added[] = {CONTROL_DIRECTORY, ENTRYPOINT_DIRECTORY, "/dev/shm",
                                         "/var/run/secrets/kubernetes.io/serviceaccount", NULL};
 
     return template_name_matches(path, added) || text_equal(path, subject->control) ||

@@ -63,7 +63,7 @@ static size_t measure_launcher(const json_t *arguments)
     size_t count = 1;
 
     if (text_equal(argument_at(arguments, 1), "-c") &&
-        text_equal(argument_at(arguments, 3), "snapshot-waits"))
+        text_equal(argument_at(arguments, 3), WAIT_SCRIPT_NAME))
         return 4;
     /* Dynamo's script has the path of a file as its first argument. */
     if (text_equal(argument_at(arguments, 1), "-c") &&
@@ -104,7 +104,7 @@ static bool has_no_program(const json_t *container, json_t *started, bool launch
 
     /* The script of `--start asleep` replaces the entry point of the image, if there was no
      * command. So an empty rest is what the pod has asked for. */
-    if (text_equal(argument_at(json_object_get(container, "command"), 3), "snapshot-waits"))
+    if (text_equal(argument_at(json_object_get(container, "command"), 3), WAIT_SCRIPT_NAME))
         return false;
     if (json_array_size(started) == 0)
         return true;
@@ -203,7 +203,7 @@ static bool may_be_imported(const json_t *container, const char *name)
 /* Returns a list of libraries without those of Stasis. The caller frees it. */
 static char *without_own_libraries(const char *list)
 {
-    static const char *const own[] = {CONTROL_DIRECTORY "/*", "/snapshot-entrypoint/*", NULL};
+    static const char *const own[] = {CONTROL_DIRECTORY "/*", ENTRYPOINT_DIRECTORY "/*", NULL};
     CLEANUP(free_ptr) char *copy = text_copy(list);
     char *others = text_copy(""), *rest = NULL;
 
@@ -220,7 +220,7 @@ static char *without_own_libraries(const char *list)
 /* null: Stasis has set the variable, and may hide that of the image. */
 static json_t *describe_value(const char *name, const char *value, const char *salt)
 {
-    bool libraries = text_equal(name, "LD_PRELOAD") || text_equal(name, "LD_AUDIT");
+    bool libraries = text_equal(name, "LD_PRELOAD") || text_equal(name, VARIABLE_HOOK);
     CLEANUP(free_ptr) char *kept = libraries ? without_own_libraries(value) : text_copy(value);
     CLEANUP(free_ptr) char *both = text_format("%s=%s", name, kept);
 

@@ -328,19 +328,22 @@ static void test_shaped_pods(void **state)
     static const char *const containers[] = {
         "'image':'a','resources':{'limits':{'nvidia.com/gpu':1}}," SERVE,
         "'image':'a','resources':{'limits':{'nvidia.com/gpu':1}},'args':['a']"};
-    const struct pod_shape shape = {
-        .id = "one", .gpu_library_image = "agent", .claim = "store", .base_path = "/elsewhere"};
+    static const enum pod_start starts[] = {POD_START_ASLEEP, POD_START_ENTRYPOINT,
+                                            POD_START_INJECT};
+    const struct pod_shape shape = {.id = "one",
+                                    .agent_image = "agent",
+                                    .gpu_library_image = "agent",
+                                    .claim = "store",
+                                    .base_path = "/elsewhere"};
 
     (void)state;
-    for (size_t i = 0; i < 4; i++) {
-        const struct side side = {.container = containers[i / 2]};
+    for (size_t i = 0; i < 6; i++) {
+        const struct side side = {.container = containers[i / 3]};
         json_auto_t *saved = make_pod(&side), *restored = make_pod(&side);
         json_auto_t *source = NULL, *target = NULL;
 
         assert_int_equal(pod_shape_source(saved, &shape, POD_READY_BY_FILE, "1Gi", NULL), 0);
-        assert_int_equal(pod_shape_target(restored, &shape,
-                                          i % 2 ? POD_START_ASLEEP : POD_START_ENTRYPOINT, NULL),
-                         0);
+        assert_int_equal(pod_shape_target(restored, &shape, starts[i % 3], NULL), 0);
         source = describe_pod(saved, NULL, true, 0);
         target = describe_pod(restored, NULL, false, 0);
         expect_differences(source, target, NULL, NULL);
