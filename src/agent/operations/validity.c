@@ -34,7 +34,7 @@ static int64_t start_date_usec(const struct container *container)
            (int64_t)(container->start_time + 1) * (1000000 / sysconf(_SC_CLK_TCK));
 }
 
-static bool was_restored(const struct container *container)
+static bool runs_restored_program(const struct container *container)
 {
     pid_t restored = 0;
 
@@ -64,7 +64,7 @@ static int describe_container(const struct operation *operation, const char *sal
                                    .container = order->container,
                                    .process = json_object_get(container->spec, "process"),
                                    .root = root,
-                                   .runs_command = source && !was_restored(container),
+                                   .runs_command = source && !runs_restored_program(container),
                                    .started_usec = source ? start_date_usec(container) : 0,
                                    .control = order->control,
                                    .store = order->claim_path ? order->claim_path
