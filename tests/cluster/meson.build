@@ -18,6 +18,10 @@ test('snapshotctl in a real cluster', python,
   args: [harness_program, files('snapshotctl.py'), '--images', meson.current_build_dir() / 'images'],
   env: {'SNAPSHOTCTL': snapshotctl.full_path()}, suite: ['cluster', 'cluster-2'], protocol: 'tap',
   is_parallel: false, timeout: 1800)
+test('servers on real nodes', python,
+  args: [harness_program, files('real_nodes.py'), '--images', meson.current_build_dir() / 'images'],
+  env: {'SNAPSHOTCTL': snapshotctl.full_path()}, suite: ['cluster', 'cluster-2'], protocol: 'tap',
+  is_parallel: false, timeout: 1800)
 # A few cycles of it, by name only (it kills at random); README.md says how to run them all.
 test('torture', python,
   args: [harness_program, files('torture.py'), '--cycles', '6', '--pods', '6', '--program', snapshotctl,

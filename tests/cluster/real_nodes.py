@@ -1,0 +1,131 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Stock images without root, under Pod Security `restricted`, on nodes with NVIDIA's container toolkit.
+Each Deployment is saved on one node and restored on the other, by the commands of the README. TAP."""
+import json
+import os
+import re
+import sys
+
+sys.dont_write_bytecode = True
+import servers  # noqa: E402  (before all that it makes to be found)
+import machine  # noqa: E402
+import pages  # noqa: E402
+import product  # noqa: E402
+import server_images  # noqa: E402
+import suite  # noqa: E402
+from harness import contains, equal, expect  # noqa: E402
+from servers import NAMESPACE  # noqa: E402
+
+PROMPT = {"prompt": "The capital of France is", "n_predict": 8, "temperature": 0, "n_probs": 3,
+          "cache_prompt": False}
+
+
+def start_cold(cluster, manifest):
+    cluster.apply(json.dumps(servers.on_node(manifest, "n1")), NAMESPACE)
+    return servers.wait_rollout(cluster, manifest["metadata"]["name"])[0]
+
+
+def move(cluster, manifest, program, *options):
+    """Saves a pod on n1. Returns the one that is restored on n2."""
+    name = manifest["metadata"]["name"]
+    servers.checkpoint(cluster, servers.on_node(manifest, "n1"), name, *options)
+    servers.apply_shaped(cluster, servers.on_node(manifest, "n2"), name)
+    pod, = servers.wait_rollout(cluster, name)
+    equal(pod["spec"]["nodeName"], "n2")
+    product.wait_event(cluster, pod["metadata"]["name"], "RestoreSucceeded", NAMESPACE, timeout=15)
+    equal(pod["status"]["containerStatuses"][0]["restartCount"], 0, "restarts")
+    equal([text for reason, text in product.events_of(cluster, pod["metadata"]["name"], NAMESPACE)
+           if reason == "RestoreWarning"], [], "warnings")
+    status = machine.read(servers.process_of(cluster, pod, program) / "status")
+    for line in ("Uid:\t1000\t1000\t1000\t1000", "CapBnd:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"):
+        contains(status, line)
+    return pod
+
+
+def move_cuda_server(cluster, name, image, *options):
+    """The pod, which answers as a cold one does."""
+    manifest = servers.cuda_deployment(cluster, name, image, args=["--model", name])
+    cold = servers.ask(cluster, start_cold(cluster, manifest))
+    equal((cold["restored"], cold["arguments"]), (False, f"--model {name}"))
+    pod = move(cluster, manifest, "cuda-server", *options)
+    equal(servers.ask(cluster, pod), {**cold, "restored": True})
+    return pod
+
+
+def completion(cluster, pod):
+    answer = json.loads(servers.request(cluster, pod, "/completion", PROMPT))
+    return answer["content"], answer["completion_probabilities"]
+
+
+def test_cuda_server(cluster):
+    """a CUDA server answers the same on another node, with another GPU"""
+    move_cuda_server(cluster, "cuda", server_images.CUDA)
+    cluster.delete("deployment", "cuda", NAMESPACE)
+
+
+def test_llama_server(cluster):
+    """llama-server gives the same tokens and probabilities on another node, without loading its model"""
+    manifest = servers.llama_deployment(cluster, "llama")
+    first = start_cold(cluster, manifest)
+    cold = completion(cluster, first)
+    contains(cold[0], "Paris")
+    contains(cluster.logs(first["metadata"]["name"], NAMESPACE), "loading model")
+    pod = move(cluster, manifest, "llama-server")
+    equal(completion(cluster, pod), cold)
+    log = product.wait_log(cluster, pod["metadata"]["name"], "stop processing", NAMESPACE)
+    expect("loading model" not in log, f"no cold start, seen {log}")
+    cluster.delete("deployment", "llama", NAMESPACE)
+
+
+def test_layers(cluster):
+    """so does a CUDA server whose image has 70 layers"""
+    pod = move_cuda_server(cluster, "layers", server_images.CUDA_LAYERS)
+    root = next(line for line in machine.read(servers.process_of(cluster, pod, "cuda-server") / "mountinfo")
+                .splitlines() if line.split()[4] == "/")
+    equal(root.partition("lowerdir=")[2].partition(",")[0].count(":") + 1, server_images.LAYER_COUNT)
+    cluster.delete("deployment", "layers", NAMESPACE)
+
+
+def test_own_preload(cluster):
+    """the library for device memory is added to the LD_PRELOAD of an image, and does not replace it"""
+    pod = move_cuda_server(cluster, "preload", server_images.CUDA_PRELOAD, "--gpu-library",
+                           f"{product.AGENT}:test")
+    maps = machine.read(servers.process_of(cluster, pod, "cuda-server") / "maps")
+    for library in (server_images.OWN_LIBRARY, "/libstasis-gpumem.so"):
+        contains(maps, library)
+    cluster.delete("deployment", "preload", NAMESPACE)
+
+
+def test_first_hour(cluster):
+    """the commands of docs/first-hour-cluster.md work as they are printed, in a restricted namespace"""
+    printed = ""
+    for title in ("Save and restore a pod", "Save a Deployment", "Look at the snapshots, and clean up"):
+        for line in pages.commands_of("first-hour-cluster.md", title):
+            line = line.removeprefix("tools/cluster enter ").replace("build/src/cli/", "")
+            if line.startswith("snapshotctl"):
+                line = f"{product.SOURCE}/tools/cluster --name {cluster.title} enter {line}"
+            if "delete namespace" in line:
+                line += " --wait=false"
+            if not line.startswith("make "):
+                printed += pages.run_command(cluster, line, "try", programs=os.path.dirname(servers.SNAPSHOTCTL))
+    for part in ("saved; this one is done", "serving, at 31", "CheckpointSucceeded"):
+        contains(printed, part)
+    equal(printed.count("warm, at 30"), 1, "cold starts")
+    equal(len(re.findall(r"(?m)^\[pod/web-\S+ (?:serving|.*restored)", printed)), 3, f"replicas in {printed}")
+    equal(sorted(re.findall(r"(?m)^(counter|web-1) +\d+ ", printed)), ["counter", "web-1"], "the list")
+
+
+TESTS = [test_cuda_server, test_llama_server, test_layers, test_own_preload, test_first_hour]
+
+
+def run(cluster, report):
+    agents = servers.install(cluster)
+    for test in TESTS:
+        report.run(test, cluster)
+    if report.failed:
+        print("# " + agents.logs()[-20000:].replace("\n", "\n# "))
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main(__doc__, run))
