@@ -17,6 +17,7 @@
 #include "basic/file.h"
 #include "basic/log.h"
 #include "basic/text.h"
+#include "entrypoint/adopted.h"
 #include "entrypoint/json-scan.h"
 #include "entrypoint/privileges.h"
 
@@ -191,6 +192,19 @@ static int wait_for_end(const struct settings *settings, const sigset_t *waited,
     return status;
 }
 
+/* The guard of a killed restore becomes a child of this process, and puts the container's files
+ * back. The command must not start before it has ended. */
+static void wait_for_undo(void)
+{
+    uint64_t start = clock_now_usec();
+    siginfo_t child;
+
+    while (adopted_find(0) == 0 && adopted_reap(0) == 0 &&
+           waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+           clock_seconds_since(start) < UNDO_SECONDS)
+        clock_sleep_msec(LOOK_MSEC);
+}
+
 static char *failure_reason(const struct settings *settings, int output, int status,
                             const struct watch *watch)
 {
@@ -235,6 +249,8 @@ enum self_restore_outcome self_restore_run(const struct settings *settings,
     /* The restore has undone its work because of the signal. That is not a failure. */
     if (signals->end)
         return SELF_RESTORE_STOPPED;
+    if (WIFSIGNALED(status))
+        wait_for_undo();
     *ret_reason = failure_reason(settings, output, status, &watch);
     return SELF_RESTORE_FAILED;
 }
