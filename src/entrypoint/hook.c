@@ -13,12 +13,13 @@
  *
  * This uses no C library: in some images, only the program itself knows where that is.
  */
-#include <alloca.h>
 #include <link.h>
 #include <stddef.h>
 #include <sys/syscall.h>
 
 #include "protocol/vocabulary.h"
+
+enum { ARGUMENTS_MAXIMUM = 8192 };
 
 static long call_kernel(long number, const void *first, const void *second, const void *third)
 {
@@ -44,12 +45,11 @@ static long call_kernel(long number, const void *first, const void *second, cons
 __attribute__((constructor)) static void become_entrypoint(int count, char **arguments,
                                                            char **environment)
 {
-    const char **all;
+    static const char *all[ARGUMENTS_MAXIMUM + 3];
 
     /* Probes and `kubectl exec` have the variable, too. */
-    if (call_kernel(SYS_getpid, NULL, NULL, NULL) != 1)
+    if (call_kernel(SYS_getpid, NULL, NULL, NULL) != 1 || count > ARGUMENTS_MAXIMUM)
         return;
-    all = alloca(((size_t)count + 3) * sizeof *all);
     all[0] = ENTRYPOINT_INJECTED;
     all[1] = "--";
     for (int i = 0; i <= count; i++)
