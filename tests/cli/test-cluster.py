@@ -362,6 +362,71 @@ def test_a_pod_keeps_its_seccomp_profile(kind):
             equal("keeps its own seccomp profile" in done.stderr, note, done.stderr)
 
 
+def agents(namespace, image, restricted=False):
+    """A DaemonSet of the chart."""
+    variables = [{"name": "RESTRICTED_NAMESPACE", "value": namespace}] * restricted
+    return {"metadata": {"namespace": namespace}, "spec": {"template": {
+        "metadata": {"annotations": {"nvidia.com/snapshot-entrypoint-image": image}},
+        "spec": {"containers": [{"name": "agent", "env": variables}]}}}}
+
+
+@pytest.mark.parametrize("own, everywhere, words, image", [
+    ([agents("usual", "own", True)], [agents("stasis", "all")], [], "own"),
+    ([], [agents("stasis", "all"), agents("other", "theirs", True)], [], "all"),
+    ([], [agents("stasis", "all")], ["--agent-image", "mine"], "mine"),
+    ([], [agents("stasis", "all"), agents("other", "forged")], [], None),
+    ([], [], [], None)])
+def test_the_image_with_the_entry_point(own, everywhere, words, image):
+    with Cluster() as cluster:
+        cluster.objects = {"/apis/apps/v1/namespaces/usual/daemonsets": {"items": own},
+                           "/apis/apps/v1/daemonsets": {"items": everywhere}}
+        shape = ["--json", "shape", "--checkpoint-id", "warm", *words]
+        done = cluster.run(*shape, manifest=POD)
+        spec = json.loads(done.stdout)["spec"]
+        equal([one["image"] for one in spec.get("initContainers", [])], [image] if image else [])
+        equal("will NOT start cold" in done.stderr, not image, done.stderr)
+        # A node that has never had an agent lacks the default profile.
+        equal("securityContext" in spec, not image)
+        equal(cluster.run(*shape, "--start", "inject", manifest=POD).returncode, 0 if image else 1)
+
+
+def test_openshift_chooses_users_and_profiles():
+    gpu = POD.replace("command:", "resources: {limits: {nvidia.com/gpu: 1}}, command:")
+    with Cluster() as cluster:
+        for words in (["--source", "--gpu-library", "agent"], ["--agent-image", "agent"]):
+            shape = ["shape", "--checkpoint-id", "warm", *words]
+            contains(cluster.run(*shape, manifest=gpu).stdout, "runAsUser")
+            shaped = cluster.run(*shape, "--openshift", manifest=gpu).stdout
+            contains(shaped, "initContainers")
+            equal(re.findall("runAsUser|Localhost", shaped), [])
+
+
+def test_a_program_that_deletes_its_sentinel(folder):
+    """The command that waits for a restore passes SIGTERM on to a worker of Dynamo 1.1 to 1.4"""
+    if os.geteuid() != 0:
+        raise Skip("a pid namespace needs root")
+    done = subprocess.run([PROGRAM, "--json", "shape", "--manifest", "-", "--checkpoint-id", "warm", "--start",
+                           "asleep"], text=True, input=POD, capture_output=True, check=True)
+    container = json.loads(done.stdout.replace("/snapshot-control", str(folder)))["spec"]["containers"][0]
+    probe = container["startupProbe"]["exec"]["command"]
+    with subprocess.Popen(["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", *container["command"]],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as outer:
+        try:
+            shell = wait_until(lambda: read(f"/proc/{outer.pid}/task/{outer.pid}/children").strip(), "the shell")
+            wait_until(lambda: read(f"/proc/{shell}/task/{shell}/children"), "the shell to sleep")
+            equal(subprocess.run(probe, check=False).returncode, 1, "the probe before the restore")
+            subprocess.run(["nsenter", "--pid", "--target", shell, "sh", "-c",
+                            f"(trap 'touch {folder}/ended; exit' TERM; touch {folder}/.restored; "
+                            "while :; do sleep 0.1; done) >/dev/null &"], check=True)
+            wait_until((folder / ".restored").exists, "the program's handler")
+            equal(subprocess.run(probe, check=False).returncode, 0, "the probe after the restore")
+            os.kill(int(shell), signal.SIGTERM)
+            equal((outer.wait(60), (folder / "ended").exists()), (0, True), "the end, and SIGTERM in the program")
+            equal(outer.stdout.read(), "The restored program has ended\n")
+        finally:
+            outer.kill()
+
+
 LATE_RM = """#!/bin/sh
 touch {0}/begun
 until [ -e {0}/go ]; do sleep 0.05; done

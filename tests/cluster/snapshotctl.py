@@ -125,8 +125,9 @@ def test_deployment(cluster):
                   if subset.get("addresses")]
         expect(not served, f"no request for a pod that is saved, seen {served}")
     expect(cluster.get("job", "count-checkpoint", NAMESPACE) is None, "the Job to be gone, as it would go on")
-    status, shaped, err = run(cluster, "shape", "-f", "-", "--checkpoint-id", "counted", manifest=both)
-    expect(status == 0 and "--start entrypoint" in err, f"a word on failures, seen {status}: {err}")
+    status, shaped, err = run(cluster, "shape", "-f", "-", "--checkpoint-id", "counted", "--start", "asleep",
+                              manifest=both)
+    expect(status == 0, f"a shaped manifest, seen {status}: {err}")
     cluster.apply(shaped, NAMESPACE)
     load = Load(cluster, NAMESPACE)
     load.scale("count", most=3, each=10)
@@ -234,12 +235,30 @@ def admitted(cluster, *containers, **annotations):
             made["metadata"].get("labels", {}).get("nvidia.com/snapshot-is-restore-target") == "true")
 
 
-def probes_of(made):
-    return {key: value for key, value in made["spec"]["containers"][0].items() if key.endswith("Probe")}
+def start_of(made):
+    """All that decides how a pod starts."""
+    container = made["spec"]["containers"][0]
+    # The API server mounts its token, with a random name, into the containers that it is given.
+    for one in (container, *made["spec"].get("initContainers", [])):
+        one["volumeMounts"] = sorted((mount for mount in one["volumeMounts"] if "kube-api" not in mount["name"]),
+                                     key=lambda mount: mount["name"])
+    container["env"].sort(key=lambda variable: variable["name"])
+    return container, made["spec"].get("initContainers"), made["status"]["qosClass"]
 
 
-def expect_same_probes(cluster):
-    """The policy makes the same probes as `shape`, of which none delays a restored pod."""
+def expect_like_shape(cluster, container, start="inject"):
+    status, shaped, err = run(cluster, "--json", "shape", "-f", "-", "--checkpoint-id", "x", "-n", NAMESPACE,
+                              "--start", start, manifest=trial(container))
+    expect(status == 0, f"a shaped pod, seen {status}: {err}")
+    wanted = start_of(tried(cluster, json.loads(shaped)))
+    chosen = {} if start == "inject" else {"restore_start": start}
+    seen = start_of(tried(cluster, trial(container, restore_from="x", **chosen)))
+    expect(seen == wanted, f"{wanted} of {container} with {start}, seen {seen}")
+    expect("initialDelaySeconds" not in json.dumps(seen), f"no delay of {container}, seen {seen}")
+
+
+def expect_same_pods(cluster):
+    """The policy makes the same pods as `shape`, and no probe delays a restored one."""
     live, ready, started = ({"tcpSocket": {"port": port}, "initialDelaySeconds": 60} for port in (1, 2, 3))
     begun = {"exec": {"command": ["/usr/local/bin/restore-entrypoint", "--has-started"]}}
     for probes in ({}, {"readinessProbe": {**ready, "successThreshold": 2}},
@@ -247,31 +266,28 @@ def expect_same_probes(cluster):
                    {"livenessProbe": live, "readinessProbe": ready, "startupProbe": started},
                    {"livenessProbe": live, "startupProbe": begun}):
         for command in (["a"], shapes.WAITING):
-            container = {"name": "main", "command": command, **probes}
-            status, shaped, err = run(cluster, "--json", "shape", "-f", "-", "--checkpoint-id", "x",
-                                      manifest=trial(container))
-            expect(status == 0, f"a shaped pod, seen {status}: {err}")
-            wanted = probes_of(tried(cluster, json.loads(shaped)))
-            seen = probes_of(tried(cluster, trial(container, restore_from="x")))
-            expect(seen == wanted, f"{wanted} of {container}, seen {seen}")
-            expect("initialDelaySeconds" not in json.dumps(seen), f"no delay of {container}, seen {seen}")
+            expect_like_shape(cluster, {"name": "main", "command": command, **probes})
+    guaranteed = {"resources": {"limits": {"cpu": "2", "memory": "1Gi", "nvidia.com/gpu": "1"}},
+                  "securityContext": {"runAsUser": 7}, "env": [{"name": "RESTORE_AGENT_TIMEOUT", "value": "30"}]}
+    for start in ("inject", "entrypoint", "asleep"):
+        for container in ({"args": ["b"]}, {"command": ["a"], "args": ["b"], **guaranteed},
+                          {"command": ["sleep"], "args": ["infinity"]}):
+            expect_like_shape(cluster, {"name": "main", **container}, start)
 
 
 def expect_admission(cluster):
     """What becomes of pods, tried without making any."""
     side, waits = {"name": "side", "command": ["a"]}, {"name": "web", "command": shapes.WAITING}
-    status, shaped, err = run(cluster, "--json", "shape", "-f", "-", "--checkpoint-id", "x", manifest=pod("main"))
-    expect(status == 0, f"a shaped pod, seen {status}: {err}")
-    asleep = json.loads(shaped)["spec"]["containers"][0]["command"]
     for containers, annotations, expected in (
             ((side,), {}, ([["a"]], False)),
-            ((side, {"name": "main"}), {"restore_from": "x"}, ([["a"], asleep], True)),
+            ((side, {"name": "main", "command": ["b"]}), {"restore_from": "x"},
+             ([["a"], ["/snapshot-entrypoint/restore-entrypoint", "--", "b"]], True)),
             ((side, waits), {"restore_from": "x", "snapshot_target_containers": "web"},
              ([["a"], shapes.WAITING], True)),
             ((side,), {"restore_from": "x", "snapshot_target_containers": "nobody"}, ([["a"]], False))):
         seen = admitted(cluster, *containers, **annotations)
         expect(seen == expected, f"{expected} of {annotations}, seen {seen}")
-    expect_same_probes(cluster)
+    expect_same_pods(cluster)
 
 
 def test_admission(cluster):
@@ -293,14 +309,14 @@ def test_admission(cluster):
     cluster.wait_pod("named-0", NAMESPACE)
     log = wait_log(cluster, "named-0", "running ")
     expect(f"running {model}" in log and "loaded" not in log, f"{model} and no cold start in {log!r}")
-    # A placeholder whose snapshot is not there starts cold.
-    template["metadata"]["annotations"] = {"nvidia.com/restore-from": "not-there",
-                                           "nvidia.com/restore-start": "entrypoint"}
-    shapes.apply(cluster, NAMESPACE, {"apiVersion": "v1", "kind": "Pod", **template,
-                                      "metadata": {"name": "cold", **template["metadata"]}})
-    expect_cold(cluster, "cold", "snapshot-missing")
-    for kind, name in (("statefulset", "named"), ("pod", "cold")):
-        cluster.delete(kind, name, NAMESPACE)
+    # A pod whose snapshot is not there starts cold, with its own entry point or without.
+    for name, start in (("cold", {}), ("placeholder", {"nvidia.com/restore-start": "entrypoint"})):
+        annotations = {"nvidia.com/restore-from": "not-there", **start}
+        shapes.apply(cluster, NAMESPACE, {"apiVersion": "v1", "kind": "Pod", "spec": made["spec"],
+                                          "metadata": {"name": name, "annotations": annotations}})
+        expect_cold(cluster, name, "snapshot-missing")
+        cluster.delete("pod", name, NAMESPACE)
+    cluster.delete("statefulset", "named", NAMESPACE)
 
 
 def test_standby(cluster):
@@ -357,11 +373,13 @@ def test_interrupted(cluster):
 
 
 def test_not_restored(cluster):
-    """a snapshot that is not there: the agent's reason, and the pod stays to be looked at"""
+    """a snapshot that is not there: the agent's reason, and the pod starts cold, or fails if it is asleep"""
     words = ("restore", "-f", "-", "--checkpoint-id", "nothing", "--wait")
     message, _ = fail(cluster, "snapshot-missing", *words, manifest=pod("empty"))
     expect("'empty' was not restored" in message, f"seen {message}")
-    cluster.wait_for("pod", "empty", lambda one: one["status"]["phase"] == "Failed", NAMESPACE)
+    expect_cold(cluster, "empty", "snapshot-missing")
+    fail(cluster, "snapshot-missing", *words, "--start", "asleep", manifest=pod("asleep"))
+    cluster.wait_for("pod", "asleep", lambda one: one["status"]["phase"] == "Failed", NAMESPACE)
     fail(cluster, "kube-exists", *words, manifest=pod("empty"))
     fail(cluster, "pod-spent", "restore", "--pod", "empty", "--checkpoint-id", "nothing", "-n", NAMESPACE)
 

@@ -365,26 +365,29 @@ def test_preloaded_by_a_pod(setup):
     done = setup.snapshotctl("shape", "--source", "--manifest", manifest, "--checkpoint-id", "pod",
                              "--gpu-library", "agent", "--json")
     spec = json.loads(done.stdout)["spec"]["template"]["spec"]
-    bring, take = spec["initContainers"]
+    bring, = spec["initContainers"]
     variables = {one["name"]: one["value"] for one in spec["containers"][0]["env"]}
     setup.device.chmod(0o666)
     device = (setup.device, "/dev/nvidia-stand-in", "bind")
 
-    def control():
-        folder = setup.here.directory / setup.here.next_name("control")
+    def empty_volume(path):
+        folder = setup.here.directory / setup.here.next_name("volume")
         folder.mkdir()
         folder.chmod(0o777)
-        return [device, (folder, "/snapshot-control", "rbind")]
+        return folder, path, "rbind"
 
-    mounts = control()
-    agent = (LIBRARY, "/usr/local/libexec/stasis/" + pathlib.Path(LIBRARY).name, "bind,ro")
-    busybox = (shutil.which("busybox"), "/usr/bin/busybox", "bind,ro")
-    setup.run_once([*mounts, agent, busybox], bring, "65534:65534")
-    setup.run_once(mounts, take, "1000:1000")
-    equal(sorted(path.name for path in pathlib.Path(mounts[1][0]).iterdir()),
-          [pathlib.Path(LIBRARY).name])
-    source = setup.workload(env={"LD_PRELOAD": variables["LD_PRELOAD"]}, more_mounts=mounts,
+    def control():
+        return [device, empty_volume("/snapshot-control")]
+
+    brought = empty_volume("/snapshot-entrypoint")
+    agent = [(path, "/usr/local/libexec/stasis/" + pathlib.Path(path).name, "bind,ro")
+             for path in (LIBRARY, ENTRYPOINT, program("src/entrypoint/restore-hook.so"))]
+    setup.run_once([brought, *agent], bring, "65534:65534")
+    # The pod names no command, and its image preloads a library of its own.
+    source = setup.workload(env={**variables, "LD_PRELOAD": "libm.so.6"}, more_mounts=[*control(), brought],
                             user="1000:1000")
+    contains(pathlib.Path(f"/proc/{source.pid}/environ").read_text().split("\0"),
+             "LD_PRELOAD=/snapshot-control/libstasis-gpumem.so:libm.so.6")
     setup.must("checkpoint", "--pid", source.pid, "--id", "pod", "--exclude", "/var/tmp*")
     equal(setup.paths("pod"), ["direct"])
     target = setup.target(more_mounts=control(), user="1000:1000")

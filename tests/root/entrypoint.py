@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """restore-entrypoint as process 1, in a pod whose other containers put pipes where it looks for files: it
 still starts its command in time, and still ends when it is asked to."""
+import fcntl
 import os
 import pathlib
 import re
@@ -15,14 +16,14 @@ from harness import Failure, Skip, contains, equal, program, wait_until
 from harness.plugin import needs_root
 
 PATIENCE = 30
-NAMES = ("restore-complete", "restore-failed", "trigger")
+NAMES = ("restore-complete", "restore-failed", "trigger", ".restore-progress", ".cold-start")
 
 
-def start(entrypoint, directory, seconds):
+def start(entrypoint, directory, seconds, **variables):
     """Returns the unshare(1) whose child is the entry point, once that waits."""
     log = directory / "log"
     settings = {"RESTORE_WAIT_TIMEOUT": str(seconds), "SNAPSHOT_CONTROL_DIR": str(directory),
-                "RESTORE_TRIGGER": f"{directory}/trigger"}
+                "RESTORE_TRIGGER": f"{directory}/trigger", **variables}
     with open(log, "w", encoding="utf-8") as output:
         running = subprocess.Popen(
             ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", entrypoint, "--", "echo",
@@ -53,8 +54,7 @@ def when_asked(entrypoint, directory, name):
     running, log = start(entrypoint, directory, 0)
     os.mkfifo(directory / name)
     time.sleep(0.5)  # a few looks at it
-    children = pathlib.Path(f"/proc/{running.pid}/task/{running.pid}/children").read_text()
-    os.kill(int(children), signal.SIGTERM)
+    os.kill(first_process(running), signal.SIGTERM)
     status, said = finish(running, log)
     if status != 128 + signal.SIGTERM:
         raise Failure(f"status {status}: {said}")
@@ -66,6 +66,57 @@ def when_asked(entrypoint, directory, name):
     for name in NAMES for title, function in (("cold start in time", in_time), ("SIGTERM", when_asked))])
 def test_pipes(folder, function, name):
     function(program("src/entrypoint/restore-entrypoint"), folder, name)
+
+
+def first_process(running):
+    return int(pathlib.Path(f"/proc/{running.pid}/task/{running.pid}/children").read_text())
+
+
+@needs_root
+@pytest.mark.parametrize("sign", ["lock", "signal"])
+def test_signs_of_an_agent(folder, sign):
+    """It waits as long as an agent works for it or is busy, and starts cold when that ends"""
+    running, log = start(program("src/entrypoint/restore-entrypoint"), folder, 0, RESTORE_AGENT_TIMEOUT="2")
+    with open(folder / ".restore-progress", "w", encoding="ascii") as progress:
+        if sign == "lock":
+            fcntl.flock(progress, fcntl.LOCK_EX)
+        for _ in range(30):
+            if sign == "signal":
+                os.kill(first_process(running), signal.SIGCHLD)
+            time.sleep(0.1)
+        equal(running.poll(), None, log.read_text())
+    status, text = finish(running, log)
+    equal(status, 0)
+    contains(text, "Falling back to cold start", "[agent-absent]", "cold start ran")
+    contains((folder / ".cold-start").read_text(), "[agent-absent]")
+
+
+@needs_root
+def test_files_of_a_killed_restore(folder):
+    """The command does not start beside them, but at once in the next container"""
+    entrypoint = program("src/entrypoint/restore-entrypoint")
+    running, log = start(entrypoint, folder, 0)
+    (folder / ".restore-progress").write_bytes(bytes(1))
+    (folder / "restore-failed").write_text("killed\n")
+    status, text = finish(running, log)
+    equal((status, "cold start ran" in text), (1, False), text)
+    status, text = finish(*start(entrypoint, folder, 0))
+    equal(status, 0)
+    contains(text, "in the previous container", "cold start ran")
+
+
+@needs_root
+def test_copies_that_crash(folder):
+    """After two in a row that fail at once, the pod starts cold. One that ends well resets the count"""
+    entrypoint = program("src/entrypoint/restore-entrypoint")
+    for status in (3, 0, 3, 3):
+        running, log = start(entrypoint, folder, 0)
+        # An orphan becomes a child of the entry point, as a restored program does.
+        subprocess.run(["nsenter", "--pid", "--target", str(first_process(running)), "sh", "-c",
+                        f"(until grep -q continues {log}; do sleep 0.05; done; exit {status}) & "
+                        f"echo pid=$! >{folder}/new; mv {folder}/new {folder}/restore-complete"], check=True)
+        equal(finish(running, log)[0], status)
+    contains(finish(*start(entrypoint, folder, 0))[1], "failed right after two restores", "cold start ran")
 
 
 @needs_root
