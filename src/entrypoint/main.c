@@ -289,10 +289,11 @@ static bool has_failed(const struct entrypoint *self, struct end *end)
 {
     CLEANUP(free_ptr) char *why = control_failure(&self->control);
 
-    if (!why)
-        return false;
-    end->reason = text_format("The agent reports that the restore failed: %s", why);
-    return true;
+    if (why)
+        end->reason = text_format("The agent reports that the restore failed: %s", why);
+    else if (!control_agent_is_working(&self->control) && control_has_leftovers(&self->control))
+        end->reason = text_copy("The restore was killed [target-leftovers]"); /* none can follow */
+    return end->reason != NULL;
 }
 
 static enum outcome wait_for_outcome(struct entrypoint *self, struct end *end)

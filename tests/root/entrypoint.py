@@ -97,12 +97,11 @@ def test_files_of_a_killed_restore(folder):
     entrypoint = program("src/entrypoint/restore-entrypoint")
     running, log = start(entrypoint, folder, 0)
     (folder / ".restore-progress").write_bytes(bytes(1))
-    (folder / "restore-failed").write_text("killed\n")
     status, text = finish(running, log)
     equal((status, "cold start ran" in text), (1, False), text)
     status, text = finish(*start(entrypoint, folder, 0))
     equal(status, 0)
-    contains(text, "in the previous container", "cold start ran")
+    contains(text, "in the previous container", "[target-leftovers]", "cold start ran")
 
 
 @needs_root
