@@ -149,9 +149,9 @@ static void add_frontend_command(json_t *container)
 
 static bool has_namespace_option(const json_t *container)
 {
-    json_auto_t *words = json_build("[O*O*]", json_object_get(container, "command"),
-                                    json_object_get(container, "args"));
-    CLEANUP(free_ptr) char *text = json_dumps(words, 0);
+    json_auto_t *command = json_build("[O*O*]", json_object_get(container, "command"),
+                                      json_object_get(container, "args"));
+    CLEANUP(free_ptr) char *text = json_dumps(command, 0);
 
     return text && strstr(text, "--namespace");
 }
