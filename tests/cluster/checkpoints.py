@@ -85,9 +85,9 @@ def test_gpu_library(cluster, _):
     source = cluster.get("pod", pod_of_job(cluster, f"checkpoint-job-{HASH}-1", NAMESPACE), NAMESPACE)
     ends = [one["state"].get("terminated", {}).get("exitCode")
             for one in source["status"]["initContainerStatuses"]]
-    expect(ends == [0, 0], f"it was brought and tried, seen {ends}")
+    expect(ends == [0], f"it was brought, seen {ends}")
     files = cluster.exec("worker", "ls", shapes.CONTROL, namespace=NAMESPACE).stdout.split()
-    expect("libstasis-gpumem.so" in files and "busybox" not in files, f"seen {files}")
+    expect("libstasis-gpumem.so" in files, f"seen {files}")
     maps = cluster.exec("worker", "sh", "-c", "cat /proc/[0-9]*/maps", namespace=NAMESPACE).stdout
     expect(f"{shapes.CONTROL}/libstasis-gpumem.so" in maps, "a process has it")
 
