@@ -80,7 +80,7 @@ static bool differs_by_design(const struct comparison *comparison, const char *n
     static const char *const names[] = {
         /* the protocols, and the settings of the entry point */
         "DYN_CHECKPOINT_*", "DYNAMO_CHECKPOINT_*", "DYN_SNAPSHOT_*", "RESTORE_*", "STASIS_*",
-        "CRIU_*", "CUDA_PLUGIN_DIR", "CUDA_CHECKPOINT_JOB_FILE", "SKIP_" VARIABLE_WAIT,
+        "CRIU_*", "CUDA_PLUGIN_DIR", "CUDA_CHECKPOINT_JOB_FILE", "SKIP_WAIT_FOR_CHECKPOINT",
         VARIABLE_WAIT, VARIABLE_CONTROL, VARIABLE_STANDBY, VARIABLE_READY_FILE, VARIABLE_MARKER,
         /* what only the source needs */
         VARIABLE_NVLS,

@@ -14,6 +14,7 @@
 #include "operator/component.h"
 #include "operator/graph.h"
 #include "pods/identity.h"
+#include "pods/template.h"
 #include "protocol/vocabulary.h"
 
 /* As the guide to ChReK with Dynamo has it. */
@@ -242,6 +243,30 @@ static void test_ready(void **state)
     assert_true(json_is_true(
         kube_get(planned(bench, "status "), "status", "checkpoints", "VllmWorker", "ready")));
     json_decref(there);
+    free(name);
+}
+
+/* Only a checkpoint that the user has named may be of another template. */
+static void test_template_check(void **state)
+{
+    struct bench *bench = *state;
+    const json_t *pod;
+    char *name;
+
+    make_plan(bench);
+    name = text_copy(kube_name(planned(bench, "create dynamocheckpoints/")));
+    for (int named = 0; named < 2; named++) {
+        if (named)
+            (void)json_object_set_new(kube_get(worker(bench), "checkpoint"), "checkpointRef",
+                                      json_string(name));
+        lookups_free(bench->plan.lookups);
+        bench->plan.lookups = lookups_new();
+        knows_checkpoint(bench, name, "Ready");
+        make_plan(bench);
+        pod = kube_get(planned(bench, "create replicasets/"), "spec", "template");
+        assert_non_null(kube_label(pod, LABEL_ID_SNAPSHOT));
+        assert_int_equal(template_is_binding(pod, "main"), !named);
+    }
     free(name);
 }
 
@@ -569,6 +594,7 @@ int main(void)
                                        CASE(test_variables),
                                        CASE(test_shared_memory),
                                        CASE(test_ready),
+                                       CASE(test_template_check),
                                        CASE(test_waits_for_checkpoint),
                                        CASE(test_new_generation),
                                        CASE(test_components),
