@@ -324,7 +324,7 @@ def test_standby(cluster):
     said = succeed(cluster, "checkpoint", "-f", "-", "--checkpoint-id", "later", manifest=pod("later"))
     model = model_of(wait_log(cluster, pod_of_job(cluster, said["checkpoint_job"]), "saved; the job is done"))
     standby = shapes.pod("standby", "control", "later")
-    standby["metadata"] = {"name": "standby"}
+    standby["metadata"] = {"name": "standby", "annotations": shapes.OWN_NAME}
     shapes.apply(cluster, NAMESPACE, standby, pod("busy", ["sleep", "infinity"]))
     cluster.wait_pod("standby", NAMESPACE)
     here = ("--namespace", NAMESPACE)
