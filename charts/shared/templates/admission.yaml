@@ -9,6 +9,7 @@
 {{- $api = . -}}
 {{- end -}}
 {{- end -}}
+{{- $operatorSelects := and (include "stasis.pod-snapshots" .) .Values.rbac.create -}}
 {{- if not $api -}}
 {{- fail "admission.enabled: the cluster has no MutatingAdmissionPolicy (Kubernetes 1.36, or 1.34 with the feature gate of that name); use `snapshotctl shape`" -}}
 {{- end -}}
@@ -80,13 +81,16 @@ spec:
     # the dynamic loader hands the command to the entry point.
     - name: own
       expression: variables.start != 'asleep' && size(variables.command) == 0
+    # No agent works for a pod whose PodSnapshot is not ready yet, and a placeholder waits for that.
+    - name: expectsAgent
+      expression: {{ if $operatorSelects }}variables.inject{{ else }}variables.start != 'asleep'{{ end }}
     - name: entrypoint
       expression: >-
         variables.inject ? '/snapshot-entrypoint/restore-entrypoint' : '/usr/local/bin/restore-entrypoint'
     - name: user
       expression: >-
-        [variables.container.?securityContext.?runAsUser.orValue(0),
-        object.spec.?securityContext.?runAsUser.orValue(0), 65534].filter(user, user != 0)[0]
+        [int(variables.container.?securityContext.?runAsUser.orValue(0)),
+        int(object.spec.?securityContext.?runAsUser.orValue(0)), 65534].filter(user, user != 0)[0]
     # The init container asks for as much as the workload, which changes nothing for the pod.
     - name: resources
       expression: >-
@@ -112,7 +116,7 @@ spec:
         expression: >-
           Object{
             metadata: Object.metadata{
-              {{- if not (and (include "stasis.pod-snapshots" .) .Values.rbac.create) }}
+              {{- if not $operatorSelects }}
               labels: {
                 'nvidia.com/snapshot-is-restore-target': 'true',
                 'nvidia.com/snapshot-checkpoint-id': string(variables.annotations['nvidia.com/restore-from'])
@@ -139,7 +143,7 @@ spec:
                   Object.spec.containers.env{name: 'WAIT_FOR_CHECKPOINT', value: 'true'}
                 ] : []) + (variables.own && variables.inject ? [
                   Object.spec.containers.env{name: 'LD_AUDIT', value: '/snapshot-entrypoint/restore-hook.so'}
-                ] : []) + (variables.start == 'asleep' || variables.container.?env.orValue([]).exists(
+                ] : []) + (!variables.expectsAgent || variables.container.?env.orValue([]).exists(
                   variable, variable.name == 'RESTORE_AGENT_TIMEOUT') ? [] : [
                   Object.spec.containers.env{name: 'RESTORE_AGENT_TIMEOUT', value: '8'}
                 ]),
