@@ -352,6 +352,31 @@ static pid_t get_json_pid(const json_t *object, const char *key)
     return value > 0 && value <= INT32_MAX ? (pid_t)value : -1;
 }
 
+/* Returns the start time of a process of the workload, or 0 if the pid is no longer one of them. */
+static uint64_t find_start_time(const struct process_tree *tree, pid_t pid)
+{
+    const struct process *process = process_tree_find(tree, pid);
+
+    return process ? process->start_time : 0;
+}
+
+/* The first version recorded no start times but that of the supervisor. It also had no other store
+ * than its state directory. */
+static void complete_first_form(const char *state, struct workload *workload)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+
+    if (workload->saved && !workload->saved_in) {
+        workload->saved_in = text_copy(state);
+        workload->saved_in_inode = read_inode(state);
+    }
+    if (!process_alive_since(workload->supervisor, workload->supervisor_start) ||
+        process_tree_read(workload->supervisor, &tree, NULL) < 0)
+        return;
+    workload->root_start = find_start_time(&tree, workload->root);
+    workload->main_start = find_start_time(&tree, workload->main);
+}
+
 int workload_load(const char *state, const char *name, struct workload *ret_workload,
                   struct error *error)
 {
@@ -389,6 +414,8 @@ int workload_load(const char *state, const char *name, struct workload *ret_work
         .stdio = copy_json_string(record, "stdio"),
         .private_shm = json_is_true(json_object_get(record, "private_shm")),
     };
+    if (!json_object_get(record, "root_start"))
+        complete_first_form(state, ret_workload);
     json_decref(record);
     return 0;
 }

@@ -12,6 +12,7 @@
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/fsuid.h>
 #include <sys/stat.h>
@@ -23,6 +24,7 @@
 #include "basic/clock.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "proc/process.h"
 #include "records/directory.h"
 #include "records/logs.h"
 #include "records/retention.h"
@@ -387,6 +389,55 @@ static void test_reused_pids_are_ignored(void **state)
     check_recorded_main(ended, 0); /* its start time was not known in time */
 }
 
+/* As commit 6ff8112 wrote it. This process plays the supervisor. */
+static void write_first_form(int files, pid_t root, pid_t main, const char *more)
+{
+    CLEANUP(free_ptr)
+    char *text = text_format(
+        "{\"name\": \"web\", \"keeper\": %d, \"root\": %d, \"main\": %d, \"root_inner\": 2, "
+        "\"main_inner\": 3, \"keeper_start\": %llu, \"mode\": \"own\", \"command\": [\"x\"], "
+        "%s\"private_shm\": true}",
+        (int)getpid(), (int)root, (int)main, (unsigned long long)process_start_time(getpid()),
+        more);
+
+    assert_int_equal(file_write_atomic(files, "record.json", text, strlen(text)), 0);
+}
+
+static int sleep_until_killed(void *context)
+{
+    (void)context;
+    return pause();
+}
+
+static void test_records_of_the_first_version(void **state)
+{
+    char directory[] = "/tmp/state-XXXXXX";
+    CLEANUP(free_ptr) char *store = NULL;
+    struct workload loaded = WORKLOAD_INIT;
+    pid_t root = child_start(CHILD_DIES_WITH_PARENT, sleep_until_killed, NULL);
+    int files, lock;
+
+    (void)state;
+    assert_non_null(mkdtemp(directory));
+    store = text_format("%s/store", directory);
+    make_version(store);
+    assert_int_equal(workload_claim(store, "web", NULL, &files, &lock, NULL), 0);
+    /* The pid of its main process has gone to a process outside the workload. */
+    write_first_form(files, root, getppid(), "");
+    assert_int_equal(workload_load_living(store, "web", &loaded, NULL), 0);
+    assert_int_equal(loaded.root, root);
+    assert_int_equal(loaded.main, -1);
+    workload_done(&loaded);
+    child_kill(&root);
+
+    write_first_form(files, 1, 1, "\"saved\": \"web@1\", ");
+    close_fd(&files);
+    close_fd(&lock);
+    check_origin(store, store, true);
+    check_origin(store, directory, false);
+    assert_int_equal(directory_remove_all(AT_FDCWD, directory), 0);
+}
+
 static void test_newest_directories_stay(void **state)
 {
     const struct retention retention = {.kept = 2, .dated_by = "."};
@@ -487,6 +538,7 @@ int main(void)
         cmocka_unit_test(test_ended_workloads_are_removed),
         cmocka_unit_test(test_logs_on_a_server_that_maps_users),
         cmocka_unit_test(test_names_are_not_taken_by_renaming),
+        cmocka_unit_test(test_records_of_the_first_version),
         cmocka_unit_test(test_newest_directories_stay),
         cmocka_unit_test(test_records_of_other_users_are_ignored),
         cmocka_unit_test(test_reused_pids_are_ignored),
