@@ -100,10 +100,15 @@ static bool is_section(const struct setting_table *table, const char *path)
 
 int setting_parse_flag(const char *text, bool *ret_flag)
 {
-    if (strcasecmp(text, "true") != 0 && strcasecmp(text, "false") != 0)
-        return -EINVAL;
-    *ret_flag = strcasecmp(text, "true") == 0;
-    return 0;
+    static const char *const values[] = {"false", "true", "no", "yes", "off", "on"};
+
+    for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
+        if (strcasecmp(text, values[i]) == 0) {
+            *ret_flag = i % 2 == 1;
+            return 0;
+        }
+    }
+    return -EINVAL;
 }
 
 static int parse_setting_number(const char *text, uint64_t least, uint64_t most, unsigned *ret)

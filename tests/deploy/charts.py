@@ -140,6 +140,9 @@ def test_resources(tool):
     objects = tool.render(CHARTS["chrek"], "daemonset.resources.limits=null",
                           "daemonset.resources.requests.cpu=2")
     equal(agent(objects)["resources"], {"requests": {"cpu": 2, "memory": "64Mi"}}, "own")
+    for name, chart in CHARTS.items():
+        objects = tool.render(chart, "daemonset.resources.claims[0].name=gpus")
+        equal(agent(objects, f"{name}-agent")["resources"]["claims"], [{"name": "gpus"}], name)
     contains(refused(tool, "chrek", "daemonset.resources.requests.memory=much"), "memory")
     contains(refused(tool, "chrek", "daemonset.resources.request.memory=1Gi"), "request")
 

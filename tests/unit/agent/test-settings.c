@@ -91,7 +91,7 @@ static void test_snapshot_file(void **state)
     (void)state;
     expect_read("storage: {type: pvc, basePath: /checkpoints, accessMode: podMount}\n"
                 "overlay: {exclusions: []}\n"
-                "checkpoint: {rehearse: true, compression: zstd}\n"
+                "checkpoint: {rehearse: yes, compression: zstd}\n"
                 "restore: {restoreTimeoutSeconds: 10, skipCompatCheck: true, anyFiles: true, "
                 "appendOutput: true}\n"
                 "criu:\n"
@@ -100,6 +100,7 @@ static void test_snapshot_file(void **state)
                 "  tcpEstablished: false\n"
                 "  manageCgroupsMode: soft\n"
                 "  libDir: ~\n"
+                "  skipInFlight: no\n"
                 "protocols: {standalone: false}\n",
                 &settings);
     assert_true(settings.pod_mount);
@@ -111,6 +112,7 @@ static void test_snapshot_file(void **state)
     assert_true(settings.any_files);
     assert_true(settings.append_output);
     assert_int_equal(settings.tcp, TCP_CLOSE);
+    assert_false(settings.skip_in_flight);
     assert_false(settings.protocols[PROTOCOL_STANDALONE]);
     agent_settings_done(&settings);
 }
