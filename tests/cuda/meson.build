@@ -28,12 +28,12 @@ cuda_loaded = shared_module('cuda-loaded', 'loaded.c', name_prefix: '',
 cuda_odd_workload = executable('cuda-odd-workload', 'odd-workload.c',
   kwargs: cuda_linked + {'link_args': [fake_cuda.full_path(), '-Wl,-z,lazy']})
 
-test('cuda-driver-rules', cuda_driver_rules, suite: 'root', protocol: 'tap', timeout: 120,
+test('cuda-driver-rules', cuda_driver_rules, suite: ['root', 'cuda'], protocol: 'tap', timeout: 120,
   env: {'LD_LIBRARY_PATH': fake_cuda_directory})
 
 foreach name : ['capture', 'command', 'owner', 'paths', 'restore', 'storage']
   test('cuda-' + name, python, args: [harness, files(name + '.py'), '--criu', get_option('criu_prefix') / 'criu'],
-    protocol: 'tap', timeout: 600, suite: 'root',
+    protocol: 'tap', timeout: 600, suite: ['root', 'cuda'],
     depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_owner,
               cuda_workload, stasis_plugin, fake_cuda, fake_nvml, fake_cuda_550])
 endforeach
@@ -49,26 +49,26 @@ endif
 if host_machine.cpu_family() == 'x86_64'
 foreach name : ['direct', 'direct-faults', 'unchanged', 'gpu-worker']
   test('cuda-' + name, python, args: [harness, files(name + '.py')], protocol: 'tap', timeout: 900,
-    priority: 30, suite: 'root',
+    priority: 30, suite: ['root', 'cuda'],
     depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_direct_workload_linked, cuda_driver_rules,
               cuda_loaded, cuda_odd_workload, cuda_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 endforeach
 
 test('cuda-ranks', python, args: [harness, files('ranks.py')], protocol: 'tap', timeout: 600,
-  suite: 'root',
+  suite: ['root', 'cuda'],
   depends: [snapshotctl, cuda_pair_workload, cuda_rank_workload, gpumem_preload, stasis_plugin, fake_cuda,
             fake_nvml])
 
 test('cuda-groups', python, args: [harness, files('groups.py')], protocol: 'tap', timeout: 600,
-  suite: 'root',
+  suite: ['root', 'cuda'],
   depends: [snapshotctl, cuda_socket_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 
 test('cuda-flips', python, args: [harness, files('flips.py')], protocol: 'tap', timeout: 900,
-  suite: 'root',
+  suite: ['root', 'cuda'],
   depends: [snapshotctl, cuda_direct_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 
 test('cuda-suspended', python, args: [harness, files('suspended.py')], protocol: 'tap', timeout: 600,
-  suite: 'root',
+  suite: ['root', 'cuda'],
   depends: [snapshotctl, cuda_checkpoint, cuda_direct_workload, cuda_workload, gpumem_preload, fake_cuda,
             fake_nvml])
 endif
