@@ -16,6 +16,7 @@ static const struct catalogue_entry entries[] = {
 #include "basic/catalogue-kube.def"
 #include "basic/catalogue-machine.def"
 #include "basic/catalogue-network.def"
+#include "basic/catalogue-retired.def"
 #include "basic/catalogue-rootfs.def"
 #include "basic/catalogue-runtime.def"
 #include "basic/catalogue-workload.def"

@@ -129,7 +129,7 @@ static json_t *describe_captured_workload(const struct capture *capture)
     const char *mode = source->container ? "container" : source->namespace_pid ? "own" : "host";
 
     return json_build(
-        "{so so ss si si sb so ss so so sb sb si}", "name",
+        "{so so ss si si sb so ss so so sb sb si si}", "name",
         make_json_text(workload ? workload->name : snapshot_writer_id(capture->snapshot.writer)),
         "command", describe_command(source), "mode", mode, "root", (int)root_pid, "main",
         (int)(has_main ? workload->main_inner : root_pid), "shell_job", (int)(sid != root_pid),
@@ -137,7 +137,8 @@ static json_t *describe_captured_workload(const struct capture *capture)
         "outside", describe_external_files(&source->connections), "stdio",
         workload ? make_json_text(workload->stdio) : json_null(), "private_shm",
         (int)capture_source_has_private_shm(source), "left_running",
-        (int)capture->request->leave_running, "personality", (int)capture->extra_state.personality);
+        (int)capture->request->leave_running, "personality", (int)capture->extra_state.personality,
+        "highest_id", (int)capture->extra_state.highest_id);
 }
 
 static void set_unless_empty(json_t *object, const char *key, json_t *list)

@@ -181,7 +181,9 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
         r = criu_images_fix_terminals(capture->snapshot.images, error);
     if (r < 0)
         return r;
-    r = criu_images_fix_sessions(capture->snapshot.images, false, error);
+    r = criu_images_highest_id(capture->snapshot.images, &capture->extra_state.highest_id, error);
+    if (r == 0)
+        r = criu_images_fix_sessions(capture->snapshot.images, false, error);
     if (r < 0)
         return r;
     read_attributes(capture);

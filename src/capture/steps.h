@@ -27,6 +27,7 @@ struct capture_extra_state {
     char *firewall;       /* blocks the connections until a restore (proc/firewall.h) */
     time_t date;          /* when the processes were saved */
     unsigned personality; /* common personality(2) flags of the processes */
+    pid_t highest_id;     /* of their processes, threads, groups and sessions */
 };
 
 /*

@@ -82,6 +82,20 @@ static int compare_ids(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
+int criu_images_highest_id(int directory, pid_t *ret_id, struct error *error)
+{
+    CLEANUP(taken_ids_done) struct taken_ids taken = {0};
+    uint32_t highest = 0;
+    int r = taken_ids_read(&taken, directory, error);
+
+    if (r < 0)
+        return r;
+    for (size_t i = 0; i < taken.count; i++)
+        highest = taken.ids[i] > highest ? taken.ids[i] : highest;
+    *ret_id = (pid_t)highest;
+    return 0;
+}
+
 int criu_images_free_ids(int directory, pid_t end, pid_t wanted, pid_t *ret_before,
                          struct error *error)
 {

@@ -106,6 +106,9 @@ int criu_images_pending_signals(int directory, pid_t pid, uint64_t *ret_mask, st
 int criu_images_free_ids(int directory, pid_t end, pid_t wanted, pid_t *ret_before,
                          struct error *error);
 
+/* The highest id of a process, thread, group or session in the images. "criu-images". */
+int criu_images_highest_id(int directory, pid_t *ret_id, struct error *error);
+
 /*
  * For processes that were in CRIU's pid namespace and are restored with a pid namespace of their
  * own, below CRIU's. They stay in CRIU's user namespace, whatever theirs was. CRIU creates a
