@@ -11,7 +11,8 @@ void restore_explain_failure(const struct restore *restore, struct error *error)
         "criu-died",    "criu-failed",     "helper-died", "memory-refused",
         "process-gone", "restored-killed", NULL};
 
-    if (restore->snapshot && error_is(error, "snapshot-damaged"))
+    /* A restore that succeeds has checked every file, and has no message. */
+    if (restore->snapshot && (!error->code || error_is(error, "snapshot-damaged")))
         store_record_damage(restore->options->store, snapshot_id(restore->snapshot),
                             snapshot_version(restore->snapshot), error->message);
     /* Without a snapshot, the restore may have failed before it read the count. */
