@@ -8,11 +8,15 @@ build: ## build into build/ (installs what is missing, as root)
 demo: build ## save and restore a demo server on this machine (as root)
 	@tools/demo
 
-test: ## run all tests, with sanitizers, and lint
+check: ## the quick loop: units, simulations, the command line and a few restores (as root)
+	@tools/test --quick unit sim cli core
+
+test: ## run all suites, a selection of them with sanitizers, and lint (as root)
 	@tools/test
 
-check: ## run the tests of the plain build
-	@tools/test --quick
+test-long: ## also all suites with sanitizers, packages, fuzzing, coverage and the virtual machine
+	@tools/test --long
+	@tests/vm/run
 
 test-vm: build ## test with AppArmor, SELinux and cgroup v2 in a virtual machine (as root)
 	@tests/vm/run
@@ -51,4 +55,4 @@ clean: ## remove what was built
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
 
-.PHONY: build demo test check test-vm lint format cluster cluster-down install uninstall packages images clean help
+.PHONY: build demo check test test-long test-vm lint format cluster cluster-down install uninstall packages images clean help

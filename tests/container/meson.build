@@ -50,7 +50,7 @@ test('reach', python, args: [harness, files('reach.py')],
 test('entrypoint-containers', python,
   args: [harness, files('entrypoint.py')],
   depends: [snapshotctl, restore_entrypoint, nsrestore, workload_static],
-  suite: 'container', protocol: 'tap', timeout: 600)
+  suite: ['container', 'core'], protocol: 'tap', timeout: 600)
 
 test('standalone-containers', python,
   args: [harness, files('standalone.py')],
@@ -65,5 +65,5 @@ test('flips-containers', python, args: [harness, files('flips.py')],
 # The agent on a machine without Kubernetes.
 test('on-request', python,
   args: [harness, files('on-request.py')],
-  depends: [snapshot_agent, snapshotctl, workload_static, nsrestore, criu_inside], suite: 'container', protocol: 'tap',
-  timeout: 300)
+  depends: [snapshot_agent, snapshotctl, workload_static, nsrestore, criu_inside], suite: ['container', 'core'],
+  protocol: 'tap', timeout: 300)

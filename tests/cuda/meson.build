@@ -76,4 +76,4 @@ endif
 test('cuda-containers', python,
   args: [harness, files('../container/cuda.py')],
   depends: [snapshotctl, snapshot_agent, cuda_odd_workload, cuda_workload, restore_entrypoint, workload_static, gpumem_preload, container_restore, criu_inside, nsrestore, stasis_plugin, fake_cuda, fake_nvml],
-  suite: 'container', protocol: 'tap', timeout: 600)
+  suite: ['container', 'core'], protocol: 'tap', timeout: 600)

@@ -12,4 +12,4 @@ test('images', python,
   args: [harness, files('pictures.py')], depends: workload_static,
   suite: 'deploy', protocol: 'tap', timeout: 900)
 test('packages', python, args: [harness, files('packages.py')],
-  suite: 'deploy', protocol: 'tap', timeout: 900)
+  suite: 'packages', protocol: 'tap', timeout: 900)

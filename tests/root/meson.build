@@ -124,7 +124,7 @@ test(
   python,
   args: [harness, files('rehearsal.py')],
   depends: snapshotctl,
-  suite: 'root',
+  suite: ['root', 'core'],
   protocol: 'tap',
   timeout: 300,
 )
@@ -176,7 +176,7 @@ test(
   python,
   args: [harness, files('lifecycle.py')],
   depends: snapshotctl,
-  suite: 'root',
+  suite: ['root', 'core'],
   protocol: 'tap',
   timeout: 300,
 )
