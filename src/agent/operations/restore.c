@@ -352,8 +352,7 @@ static int report_unhooked(const struct operation *operation, struct error *erro
         json_array_get(kube_get(operation->container.spec, "process", "args"), 0));
 
     return error_set(error, "target-command", 0,
-                     "Container '%s' has started '%.200s', the command of its image, without "
-                     "waiting for a restore",
+                     "Container '%s' has started '%.200s' without waiting for a restore",
                      operation->order->container, program ? program : "");
 }
 

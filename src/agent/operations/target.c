@@ -74,7 +74,12 @@ static enum target_use use_of_program(const struct container *container)
 {
     if (has_hook(container))
         return has_passed_hook(container->pid) ? TARGET_SERVES : TARGET_UNHOOKED;
-    return has_entrypoint(container) ? TARGET_SERVES : TARGET_SLEEPS;
+    if (has_entrypoint(container))
+        return TARGET_SERVES;
+    /* Somebody has replaced the command of a shaped pod, and the new one does not wait. */
+    return kube_find(kube_get(container->spec, "mounts"), "destination", ENTRYPOINT_DIRECTORY)
+               ? TARGET_UNHOOKED
+               : TARGET_SLEEPS;
 }
 
 /* Looks for restored processes. `otherwise`: the result if it finds nothing. */

@@ -11,7 +11,7 @@ enum target_use {
     TARGET_SLEEPS,    /* its command is not our entry point, so it only sleeps (docs/protocol.md) */
     TARGET_ALONE,     /* its entry point restores the snapshot itself, or is about to end */
     TARGET_SERVES,    /* its entry point has executed the program */
-    TARGET_UNHOOKED,  /* the command of its image runs, and was not handed to the entry point */
+    TARGET_UNHOOKED,  /* its command runs, and has bypassed the entry point that its pod has */
     TARGET_RESTORED,  /* a snapshot was restored into it */
 };
 

@@ -16,11 +16,10 @@
 
 #define ENTRYPOINT "/usr/local/bin/restore-entrypoint"
 
-/* The use of a container with this command, whose first process has this name now. */
-static enum target_use use_of(const char *name, const char *program, const char *argument)
+/* The use of a container whose first process has this name now. Takes ownership of `spec`. */
+static enum target_use use_of_spec(const char *name, json_t *spec)
 {
-    struct container container = {
-        .spec = json_pack("{s{s[ss]}}", "process", "args", program, argument)};
+    struct container container = {.spec = spec};
     enum target_use use;
     pid_t restored;
     int ready[2];
@@ -45,6 +44,11 @@ static enum target_use use_of(const char *name, const char *program, const char 
     return use;
 }
 
+static enum target_use use_of(const char *name, const char *program, const char *argument)
+{
+    return use_of_spec(name, json_pack("{s{s[ss]}}", "process", "args", program, argument));
+}
+
 static void test_entrypoint(void **state)
 {
     (void)state;
@@ -65,11 +69,22 @@ static void test_cold_start(void **state)
     assert_int_equal(use_of("sh", "sh", "-c"), TARGET_SLEEPS);
 }
 
+/* A restore would start a second server beside this one, and a failure would kill it. */
+static void test_replaced_command(void **state)
+{
+    (void)state;
+    assert_int_equal(
+        use_of_spec("server", json_pack("{s{s[s]} s[{ss}]}", "process", "args", "server", "mounts",
+                                        "destination", ENTRYPOINT_DIRECTORY)),
+        TARGET_UNHOOKED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entrypoint),
         cmocka_unit_test(test_cold_start),
+        cmocka_unit_test(test_replaced_command),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
