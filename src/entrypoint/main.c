@@ -136,7 +136,7 @@ static int replace_container(const struct entrypoint *self, const char *reason)
     CLEANUP(free_ptr)
     char *whole = text_format("A restore has left its files in the previous container. %s", reason);
 
-    log_info("A restore has left its files here. This container ends, and the next starts cold");
+    log_info("%s. Its files are still here, so this container ends; the next starts cold", reason);
     control_give_up(&self->control, whole);
     return STATUS_LEFTOVERS;
 }
@@ -147,8 +147,8 @@ static int fall_back(const struct entrypoint *self, const char *reason)
 {
     int number = 0;
 
-    log_info("%s", reason);
     if (self->settings.debug) {
+        log_info("%s", reason);
         debug_describe();
         number = debug_pause(&self->waited);
     }
