@@ -149,6 +149,20 @@ static void compare_volume(struct comparison *comparison, const char *point, con
         compare_files(comparison, point, before, now);
 }
 
+/* A target may do without one, for example if only a cold start needs what it fetches. */
+static void compare_init_containers(struct comparison *comparison, const json_t *source,
+                                    json_t *target)
+{
+    const char *name;
+    json_t *now;
+
+    json_object_foreach(target, name, now)
+    {
+        if (json_object_get(source, name))
+            compare_values(comparison, "init container ", name, json_object_get(source, name), now);
+    }
+}
+
 char *template_compare(const json_t *source, const json_t *target,
                        const struct template_exemptions *exemptions)
 {
@@ -170,6 +184,8 @@ char *template_compare(const json_t *source, const json_t *target,
         compare_volume(&comparison, name, kube_get(source, "volumes", name),
                        kube_get(target, "volumes", name));
     }
+    compare_init_containers(&comparison, kube_get(source, "init_containers"),
+                            kube_get(target, "init_containers"));
     named = comparison.text.data;
     if (comparison.unnamed)
         return text_format("%s, and %zu more", named ? named : "", comparison.unnamed);

@@ -146,24 +146,38 @@ static json_t *read_environment(const json_t *process)
     return environment;
 }
 
+/* Users also call a variable NAME_SERVICE_HOST, but only the kubelet repeats its value in
+ * NAME_PORT_80_TCP_ADDR. `length`: of NAME at the beginning of `name`. */
+static bool has_service(const json_t *environment, const char *name, int length)
+{
+    static const char *const protocols[] = {"TCP", "UDP", "SCTP"};
+    CLEANUP(free_ptr) char *host = text_format("%.*s_SERVICE_HOST", length, name);
+    CLEANUP(free_ptr) char *port = text_format("%.*s_SERVICE_PORT", length, name);
+
+    for (size_t i = 0; i < sizeof protocols / sizeof protocols[0]; i++) {
+        CLEANUP(free_ptr)
+        char *address = text_format("%.*s_PORT_%s_%s_ADDR", length, name,
+                                    json_member_text(environment, port), protocols[i]);
+
+        if (json_equal(json_object_get(environment, address), json_object_get(environment, host)))
+            return true;
+    }
+    return false;
+}
+
 /* Whether the kubelet has set this variable for a Service. It does so for those that exist when the
- * container starts. Of a Service NAME, there are always NAME_SERVICE_HOST and NAME_PORT, a URL. */
+ * container starts. Its NAME_PORT is a URL. */
 static bool is_service_link(const json_t *environment, const char *name)
 {
     static const char *const endings[] = {"_SERVICE_HOST", "_SERVICE_PORT", "_SERVICE_PORT_*",
                                           "_PORT",         "_PORT_[0-9]*",  NULL};
 
     for (const char *end = strchr(name, '_'); end; end = strchr(end + 1, '_')) {
-        CLEANUP(free_ptr) char *host = NULL, *port = NULL;
-
-        if (!template_name_matches(end, endings))
-            continue;
-        host = text_format("%.*s_SERVICE_HOST", (int)(end - name), name);
-        port = text_format("%.*s_PORT", (int)(end - name), name);
-        if (!json_object_get(environment, host))
+        if (!template_name_matches(end, endings) ||
+            !has_service(environment, name, (int)(end - name)))
             continue;
         /* The pod may have its own NAME_PORT. */
-        if (!text_equal(name, port) || strstr(json_member_text(environment, port), "://"))
+        if (!text_equal(end, "_PORT") || strstr(json_member_text(environment, name), "://"))
             return true;
     }
     return false;
@@ -262,6 +276,45 @@ static void describe_environment(json_t *record, const json_t *container, const 
     }
 }
 
+static bool writes_volume_of(const json_t *writer, const json_t *container)
+{
+    json_t *mount;
+    size_t i;
+
+    json_array_foreach(json_object_get(writer, "volumeMounts"), i, mount)
+    {
+        const char *path = kube_text(kube_find(json_object_get(container, "volumeMounts"), "name",
+                                               json_member_text(mount, "name")),
+                                     "mountPath");
+
+        if (path && !text_equal(path, ENTRYPOINT_DIRECTORY) &&
+            !json_is_true(json_object_get(mount, "readOnly")))
+            return true;
+    }
+    return false;
+}
+
+/* An init container may write the configuration that the program reads. */
+static json_t *describe_init_containers(const json_t *pod, const json_t *container,
+                                        const char *salt)
+{
+    json_t *described = json_object(), *one;
+    size_t i;
+
+    json_array_foreach(kube_get(pod, "spec", "initContainers"), i, one)
+    {
+        json_auto_t *inputs = NULL;
+
+        if (!writes_volume_of(one, container))
+            continue;
+        inputs = json_build("[O?O?O?O?O?]", kube_get(one, "image"), kube_get(one, "command"),
+                            kube_get(one, "args"), kube_get(one, "env"), kube_get(one, "envFrom"));
+        (void)json_object_set_new(described, json_member_text(one, "name"),
+                                  template_digest_json(salt, inputs));
+    }
+    return described;
+}
+
 json_t *template_describe(const struct template_subject *subject, const char *salt)
 {
     const json_t *container =
@@ -273,6 +326,8 @@ json_t *template_describe(const struct template_subject *subject, const char *sa
                                 template_describe_volumes(subject, container, salt));
 
     describe_environment(record, container, subject->process, salt);
+    (void)json_object_set_new(record, "init_containers",
+                              describe_init_containers(subject->pod, container, salt));
     return record;
 }
 

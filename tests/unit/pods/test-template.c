@@ -191,11 +191,17 @@ static void test_variables(void **state)
         {{.container = ""}, {.container = "'env':[" FROM_FIELD "]"}, .differences = NULL},
         {{.container = IMPORTS,
           .process = "'env':['LLM_PORT=1','NVIDIA_API_KEY=a','HOSTNAME=a','NVIDIA_GDS=1',"
-                     "'NVIDIA_VISIBLE_DEVICES=0','DB_SERVICE_HOST=a','DB_PORT=tcp://a:1']"},
+                     "'NVIDIA_VISIBLE_DEVICES=0','DB_SERVICE_HOST=a','DB_PORT=tcp://a:1',"
+                     "'DB_SERVICE_PORT=1','DB_PORT_1_UDP_ADDR=a']"},
          {.container = IMPORTS,
           .process = "'env':['LLM_PORT=2','NVIDIA_API_KEY=b','HOSTNAME=b','LLM_SERVICE_HOST=c',"
-                     "'NVIDIA_VISIBLE_DEVICES=1','LLM_SERVICE_PORT_HTTP=1','LLM_PORT_1_TCP=c']"},
+                     "'NVIDIA_VISIBLE_DEVICES=1','LLM_SERVICE_PORT_HTTP=1','LLM_PORT_1_TCP=c',"
+                     "'LLM_SERVICE_PORT=1','LLM_PORT_1_TCP_ADDR=c']"},
          .differences = "variable LLM_PORT (changed), variable NVIDIA_API_KEY (changed)"},
+        /* no Service has these */
+        {{.container = IMPORTS, .process = "'env':['DB_SERVICE_HOST=a','DB_SERVICE_PORT=1']"},
+         {.container = IMPORTS, .process = "'env':['DB_SERVICE_HOST=b','DB_SERVICE_PORT=1']"},
+         .differences = "variable DB_SERVICE_HOST (changed)"},
         {{.container = "'env':[{'name':'NCCL_NVLS_ENABLE','value':'0'}]",
           .process = "'env':['NCCL_NVLS_ENABLE=0']"},
          {.container = ""},
@@ -257,6 +263,35 @@ static void test_volumes(void **state)
 
     (void)state;
     check_rows(rows, sizeof rows / sizeof rows[0]);
+}
+
+static json_t *describe_with_init_container(const char *members)
+{
+    json_auto_t *pod = make_pod(&(struct side){AT("/a"), NULL, "{'name':'v','emptyDir':{}}"});
+
+    if (members)
+        (void)json_object_set_new(kube_get(pod, "spec"), "initContainers",
+                                  parse_quoted("[{'name':'render',", members, "}]"));
+    return describe_pod(pod, NULL, false, 0);
+}
+
+static void test_init_containers(void **state)
+{
+    static const char *const rows[][3] = {
+        {AT("/b") ",'args':['1']", AT("/b") ",'args':['1']", NULL},
+        {AT("/b") ",'args':['1']", AT("/b") ",'args':['2']", "init container render (changed)"},
+        {AT("/b"), AT("/b") ",'env':[{'name':'A'}]", "init container render (changed)"},
+        {AT("/b"), NULL, NULL},
+        {"'args':['1']", "'args':['2']", NULL}, /* it shares no volume */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        json_auto_t *source = describe_with_init_container(rows[i][0]);
+        json_auto_t *target = describe_with_init_container(rows[i][1]);
+
+        expect_differences(source, target, NULL, rows[i][2]);
+    }
 }
 
 /* Writes the volume /keys as the kubelet does. */
@@ -409,10 +444,15 @@ static int remove_root(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commands),         cmocka_unit_test(test_variables),
-        cmocka_unit_test(test_volumes),          cmocka_unit_test(test_files),
-        cmocka_unit_test(test_uncertain_files),  cmocka_unit_test(test_shaped_pods),
-        cmocka_unit_test(test_many_differences), cmocka_unit_test(test_who_only_gets_a_warning),
+        cmocka_unit_test(test_init_containers),
+        cmocka_unit_test(test_commands),
+        cmocka_unit_test(test_variables),
+        cmocka_unit_test(test_volumes),
+        cmocka_unit_test(test_files),
+        cmocka_unit_test(test_uncertain_files),
+        cmocka_unit_test(test_shaped_pods),
+        cmocka_unit_test(test_many_differences),
+        cmocka_unit_test(test_who_only_gets_a_warning),
     };
 
     return cmocka_run_group_tests(tests, create_root, remove_root);
