@@ -108,13 +108,17 @@ class Product:
     def versions(self):
         return sorted(path for path in self.store.glob("*/versions/*"))
 
+    def damage_records(self, snapshot):
+        """What a restore that is refused may write beside the versions of a snapshot."""
+        return {f"damaged-{version.name}" for version in snapshot.glob("versions/*") if self.may_fail}
+
     def leftovers(self):
         """Whatever is in the store beside whole snapshots."""
         left = []
         for path in self.store.iterdir() if self.store.exists() else []:
             if path.name == ".logs":
                 left += [] if self.may_fail else [str(log) for log in path.iterdir()]
-            elif path.is_dir() and {entry.name for entry in path.iterdir()} != {"versions"}:
+            elif path.is_dir() and {entry.name for entry in path.iterdir()} - self.damage_records(path) != {"versions"}:
                 left += [f"{path}: {[entry.name for entry in path.iterdir()]}"]
         left += [f"{path} without a manifest" for path in self.versions()
                  if not (path / "manifest.sum").exists()]
