@@ -101,10 +101,11 @@ static bool is_saved_in(const struct workload *workload, const char *store)
 {
     struct stat recorded, given;
 
-    if (!workload->saved_in_inode || !store)
-        return text_equal(workload->saved_in, store);
-    return stat(workload->saved_in, &recorded) == 0 && stat(store, &given) == 0 &&
-           (uint64_t)recorded.st_ino == workload->saved_in_inode &&
+    if (!workload->saved_in_inode && text_equal(workload->saved_in, store))
+        return true;
+    return workload->saved_in && store && stat(workload->saved_in, &recorded) == 0 &&
+           stat(store, &given) == 0 &&
+           (!workload->saved_in_inode || (uint64_t)recorded.st_ino == workload->saved_in_inode) &&
            recorded.st_ino == given.st_ino && recorded.st_dev == given.st_dev;
 }
 
@@ -366,10 +367,8 @@ static void complete_first_form(const char *state, struct workload *workload)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
 
-    if (workload->saved && !workload->saved_in) {
+    if (workload->saved && !workload->saved_in)
         workload->saved_in = text_copy(state);
-        workload->saved_in_inode = read_inode(state);
-    }
     if (!process_alive_since(workload->supervisor, workload->supervisor_start) ||
         process_tree_read(workload->supervisor, &tree, NULL) < 0)
         return;
