@@ -11,6 +11,7 @@
 #include "basic/json-member.h"
 #include "basic/text.h"
 #include "proc/terminals.h"
+#include "protocol/vocabulary.h"
 #include "restore/container/target.h"
 
 static const struct mount *find_mount_at(const struct container_view *target, const char *point)
@@ -62,6 +63,8 @@ static int check_mounts(const struct container_restore *restore, struct error *e
             continue;
         if (json_is_true(json_object_get(entry, "used")) || lacks_mapped_file(restore, point)) {
             append_point(&used, point);
+        } else if (text_equal(point, ENTRYPOINT_DIRECTORY)) {
+            continue; /* it has only served to start the source */
         } else if (!restore->request->any_volumes &&
                    json_is_true(json_object_get(entry, "directory")) &&
                    !strstr(point, "/run/secrets")) {
