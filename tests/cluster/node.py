@@ -66,7 +66,18 @@ class Node(Host):
         self.wait_containerd()
         self.load()
         self.start_proxy()
-        self.start_kubelet()
+
+        def kubelet_stays():
+            """It ends if containerd still reads its containers. On a real node, systemd starts it again."""
+            try:
+                self.start_kubelet()
+            except machine.Failure:
+                if "server is not initialized yet" not in self.kubelet.tail(200):
+                    raise
+                return False
+            return True
+
+        machine.wait_until(kubelet_stays, f"the kubelet of {self.name} to stay", 180)
 
     def stop(self):
         """As when its power is cut: everything on it is killed; what is on disk stays."""
