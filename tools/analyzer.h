@@ -28,5 +28,5 @@ static inline int *errno_after_failure(void)
 
 #undef errno
 #define errno (*errno_after_failure())
-#define error_set(...) ((void)(error_set)(__VA_ARGS__), -EIO)
+#define error_record(...) ((void)(error_record)(__VA_ARGS__), -EIO)
 #define error_wrap(error, result, ...) ((void)(error_wrap)(error, result, __VA_ARGS__), (result))
