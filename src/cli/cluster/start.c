@@ -80,15 +80,15 @@ static int find_agent_image(const struct invocation *invocation, const char *nam
                             char **ret_image, struct error *error)
 {
     CLEANUP(cluster_done) struct cluster cluster = {0};
+    const char *served;
     int r = cluster_open(invocation, &cluster, error);
 
     if (r < 0)
         return r;
-    if (*cluster.namespace || !*namespace)
-    namespace = cluster_namespace(&cluster);
-    r = find_image_in(cluster.client, namespace, namespace, ret_image, error);
+    served = *cluster.namespace || !*namespace ? cluster_namespace(&cluster) : namespace;
+    r = find_image_in(cluster.client, served, served, ret_image, error);
     if (r == 0)
-        r = find_image_in(cluster.client, NULL, namespace, ret_image, error);
+        r = find_image_in(cluster.client, NULL, served, ret_image, error);
     if (r == 0)
         return error_set(error, "agent-image", 0, "No agent that you may see names its image");
     return r < 0 ? r : 0;
