@@ -11,8 +11,6 @@
 #include "basic/text.h"
 #include "kube/object.h"
 
-#define AGENTS "labelSelector=app.kubernetes.io%2Fcomponent%3Dsnapshot-agent"
-
 enum { ARGUMENTS_MAXIMUM = 4096, NOT_FOUND = 127, NOT_EXECUTABLE = 126 };
 
 static void agent_done(struct agent *agent)
@@ -112,7 +110,7 @@ static int list_agents(struct kube_client *client, const char *installed_in, con
                        struct agents *agents, struct error *error)
 {
     CLEANUP(free_ptr) char *path = kube_path(&kube_pods, installed_in, NULL, NULL);
-    const struct kube_request request = {.path = path, .query = AGENTS};
+    const struct kube_request request = {.path = path, .query = AGENTS_QUERY};
     json_auto_t *pods = NULL;
     int r = kube_call(client, &request, &pods, error);
 

@@ -10,6 +10,9 @@
 #include "cli/cluster/cluster.h"
 #include "kube/client.h"
 
+/* Selects the pods and DaemonSets of agents in a list. */
+#define AGENTS_QUERY "labelSelector=app.kubernetes.io%2Fcomponent%3Dsnapshot-agent"
+
 struct agent {
     char *pod, *namespace, *node;
     char *store;     /* path of the namespace's snapshots in the agent; NULL: none is mounted */

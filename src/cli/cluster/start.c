@@ -6,11 +6,10 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
+#include "cli/cluster/agents.h"
 #include "cli/cluster/cluster.h"
 #include "kube/object.h"
 #include "protocol/vocabulary.h"
-
-#define AGENTS "labelSelector=app.kubernetes.io%2Fcomponent%3Dsnapshot-agent"
 
 enum { CALL_MSEC = 5000 };
 
@@ -62,7 +61,7 @@ static int find_image_in(struct kube_client *client, const char *installed_in,
     for (size_t i = 0; r == 0 && i < sizeof resources / sizeof resources[0]; i++) {
         CLEANUP(free_ptr) char *path = kube_path(resources[i], installed_in, NULL, NULL);
         const struct kube_request request = {
-            .path = path, .query = AGENTS, .timeout_msec = CALL_MSEC};
+            .path = path, .query = AGENTS_QUERY, .timeout_msec = CALL_MSEC};
         json_auto_t *list = NULL;
         struct error failure = ERROR_INIT;
 
