@@ -4,7 +4,7 @@
  *
  * Every CRIU has the code for that, and uses it for the module that it has found on the machine.
  * But it finds none in a container, and never finds SELinux if it was built without libselinux, as
- * Debian's is. So each process that CRIU creates is told the module. With SELinux, it also creates
+ * Debian's is. So this sets the module in each process of CRIU. With SELinux, it also creates
  * its sockets with the label that it will have.
  */
 #pragma once
