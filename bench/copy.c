@@ -12,7 +12,7 @@
 #include "basic/clock.h"
 #include "basic/text.h"
 #include "copy/file.h"
-#include "image/seal.h"
+#include "snapshot/seal.h"
 
 enum { FILES_MAXIMUM = 1024 };
 

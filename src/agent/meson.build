@@ -1,4 +1,4 @@
-agent_dependencies = [basic, jansson, http_listener, loop, proc, protocol, criu, image, store, container, capture,
+agent_dependencies = [basic, jansson, http_listener, loop, proc, protocol, criu, snapshot, container, capture,
                       restore, kube, pods, seccomp]
 agent_lib = static_library('agent',
   'channel.c', 'settings.c',

@@ -22,10 +22,10 @@
 #include "copy/digest.h"
 #include "criu/session.h"
 #include "extra/remap.h"
-#include "image/tree.h"
-#include "image/working-directory.h"
 #include "records/logs.h"
+#include "snapshot/working-directory.h"
 #include "store/store.h"
+#include "store/tree.h"
 #include "workload/watchdog.h"
 
 enum {

@@ -20,7 +20,7 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/source.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 #include "proc/descriptors.h"
 #include "proc/sockets.h"
 #include "proc/terminals.h"

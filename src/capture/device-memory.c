@@ -10,10 +10,10 @@
 #include "basic/text.h"
 #include "capture/gpu-worker.h"
 #include "capture/steps.h"
+#include "format/manifest.h"
 #include "gpumem/direct.h"
 #include "gpumem/storage-copy.h"
 #include "gpumem/storage.h"
-#include "image/manifest.h"
 
 static bool uses_device_path(const struct cuda_process *process, const char *path)
 {

@@ -7,8 +7,8 @@
 #include "basic/text.h"
 #include "capture/steps.h"
 #include "cuda/worker/rendezvous.h"
+#include "format/layout.h"
 #include "group/connections.h"
-#include "image/layout.h"
 #include "store/group.h"
 
 /* A member that was killed may have left its snapshot behind, and the version is needed again. All

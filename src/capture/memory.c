@@ -9,8 +9,8 @@
 #include "basic/fault.h"
 #include "basic/text.h"
 #include "capture/steps.h"
-#include "image/tree.h"
 #include "protocol/bulk-memory.h"
+#include "store/tree.h"
 
 /* Estimates the amount of memory from what was known before the tree was frozen. */
 static uint64_t estimate_memory(const struct process_tree *tree)

@@ -5,6 +5,6 @@ capture_lib = static_library('capture',
   'environment.c', 'extra-state.c', 'failure.c', 'file-servers.c', 'files.c', 'gpu-worker.c', 'gpus.c', 'group.c',
   'labels.c', 'memory.c', 'rehearse.c', 'socket-names.c', 'source.c', 'stage.c', preflight_sources,
   include_directories: source_dir,
-  dependencies: [basic, proc, cuda, gpumem, image, store, criu, criu_messages, memory, container, jansson])
+  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, criu_messages, memory, container, jansson])
 capture = declare_dependency(link_with: capture_lib, include_directories: source_dir,
-  dependencies: [basic, proc, cuda, gpumem, image, store, criu, memory, group, container, extra, workload, jansson])
+  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, group, container, extra, workload, jansson])

@@ -14,13 +14,13 @@
 #include "basic/text.h"
 #include "capture/steps.h"
 #include "extra/remap.h"
-#include "image/working-directory.h"
 #include "proc/process.h"
 #include "records/logs.h"
+#include "snapshot/working-directory.h"
 #include "store/store.h"
 #include "workload/supervisor.h"
 
-/* Limit for CRIU's images in memory, the same as during a restore (image/restore-view.c). */
+/* Limit for CRIU's images in memory, the same as during a restore (snapshot/restore-view.c). */
 #define IMAGES_MAXIMUM "25%"
 
 /* Saves a program from the supervisor's tmpfs: the root process (workload/root-process.c) or the

@@ -11,7 +11,7 @@
 #include "capture/source.h"
 #include "criu/find.h"
 #include "criu/launch.h"
-#include "store/writer.h"
+#include "snapshot/writer.h"
 #include "workload/phases.h"
 
 /* What is saved beside the processes, as described in the manifest. NULL means that there is
@@ -32,7 +32,7 @@ struct capture_extra_state {
 
 /*
  * The new snapshot. Other users may be able to write to its store, and CRIU's images decide which
- * files the capture reads as root. So the images are kept in memory (image/working-directory.h),
+ * files the capture reads as root. So the images are kept in memory (snapshot/working-directory.h),
  * where no other user can change them, and are copied into the snapshot at the end.
  */
 struct capture_snapshot {

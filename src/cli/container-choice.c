@@ -9,7 +9,7 @@
 #include "basic/text.h"
 #include "cli/container-engine.h"
 #include "container/runtime.h"
-#include "image/layout.h"
+#include "format/layout.h"
 
 enum { ID_PREFIX_MINIMUM = 6 };
 

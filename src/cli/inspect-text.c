@@ -8,7 +8,7 @@
 #include "cli/inspect.h"
 #include "cli/manifest-view.h"
 #include "cli/output.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 
 enum { FILES_SHOWN = 10, BAR_WIDTH = 30 };
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 /* For a terminal. `verbose`: also lists all files and digests. */
 void inspect_text(FILE *stream, const struct snapshot *snapshot, bool verbose);

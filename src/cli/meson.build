@@ -1,4 +1,4 @@
-cli_dependencies = [basic, jansson, cc.find_library('m', required: false), proc, cuda, copy, image, store,
+cli_dependencies = [basic, jansson, cc.find_library('m', required: false), proc, cuda, copy, snapshot,
                     criu, workload, container, capture, restore, suspend, doctor, kube, loop, pods]
 
 cli_lib = static_library('cli',

@@ -83,7 +83,7 @@ struct copy_endpoint_ops {
 
     /* Starts a request. Returns 0 if it is already complete, COPY_PENDING, or a negative errno if
      * it has failed. An endpoint may postpone the work until `complete`, which is always called. An
-     * endpoint that wraps another one passes on the same request (image/verify.c). */
+     * endpoint that wraps another one passes on the same request (snapshot/verify.c). */
     int (*submit)(void *context, struct copy_request *request);
 
     /* Returns any pending request that is complete. -EAGAIN: no request is complete yet. With

@@ -3,6 +3,6 @@ extra_lib = static_library('extra',
   'shared-memory.c', 'shared-memory-index.c',
   'socket-groups.c', 'socket-links.c', 'socket-options.c',
   'written-files.c', 'xattrs.c',
-  include_directories: source_dir, dependencies: [basic, proc, copy, image, store, criu, rootfs, jansson])
+  include_directories: source_dir, dependencies: [basic, proc, copy, snapshot, criu, rootfs, jansson])
 extra = declare_dependency(link_with: extra_lib, include_directories: source_dir,
-  dependencies: [basic, proc, copy, image, store, criu, rootfs, jansson])
+  dependencies: [basic, proc, copy, snapshot, criu, rootfs, jansson])

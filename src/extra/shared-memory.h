@@ -7,8 +7,8 @@
 #pragma once
 
 #include "basic/error.h"
-#include "image/snapshot.h"
 #include "rootfs/large-files.h"
+#include "snapshot/snapshot.h"
 
 #define SHARED_MEMORY_DIRECTORY "shm"
 

@@ -11,7 +11,7 @@
 #include "cuda/device-map.h"
 #include "gpumem/objects.h"
 #include "image/bulk.h"
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 struct device_load;
 

@@ -7,8 +7,8 @@
 #include <sys/types.h>
 
 #include "copy/engine.h"
+#include "format/extents.h"
 #include "gpumem/gpu.h"
-#include "image/extents.h"
 
 /* An object of the copy job. */
 struct device_piece {

@@ -11,7 +11,7 @@
 
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 
 #define FOLDER "device"
 

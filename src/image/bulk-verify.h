@@ -17,7 +17,7 @@ struct bulk_damage {
 /* Verifies all shards and sets `ret_damages`, an array with an element for each shard. Returns 0
  * also if shards are damaged. With more than one thread the caller must be a leaf (basic/leaf.h).
  * `progress` counts the bytes of all shards. "interrupted", "out-of-memory", and the codes of
- * image/extents.h. */
+ * format/extents.h. */
 int bulk_verify(const struct bulk *bulk, unsigned threads, const struct progress *progress,
                 struct bulk_damage *ret_damages, struct error *error);
 

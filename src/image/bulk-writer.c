@@ -11,9 +11,9 @@
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "image/extent-writer.h"
-#include "image/layout.h"
-#include "image/manifest.h"
 
 struct bulk_writer {
     int directory;

@@ -12,7 +12,7 @@
 #include "basic/cleanup.h"
 #include "basic/error.h"
 #include "copy/compression.h"
-#include "image/extents.h"
+#include "format/extents.h"
 
 #define BULK_DIRECTORY "bulk"
 #define BULK_INDEX "bulk/index"
@@ -50,7 +50,7 @@ int bulk_writer_adopt(struct bulk_writer *writer, int from, const char *path, st
 int bulk_writer_add(struct bulk_writer *writer, const struct extent *extent, struct error *error);
 
 /* Writes the index, after all data was written to the shards. Further calls have no effect. Codes
- * of image/extents.h, "snapshot-write", "disk-full". */
+ * of format/extents.h, "snapshot-write", "disk-full". */
 int bulk_writer_finish(struct bulk_writer *writer, struct error *error);
 
 /* Whether `path` is one of the shards. `writer` may be NULL. */

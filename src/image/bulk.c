@@ -16,9 +16,9 @@
 #include "copy/compression.h"
 #include "copy/file.h"
 #include "copy/hash.h"
+#include "format/manifest.h"
 #include "image/bulk-writer.h"
 #include "image/direct-reader.h"
-#include "image/manifest.h"
 
 enum { CHECK_BYTES = 64 * 1024, STEP_BYTES = 256 * 1024, DISK_THREADS = 8 };
 

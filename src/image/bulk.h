@@ -7,14 +7,14 @@
 
 #include "basic/cleanup.h"
 #include "basic/error.h"
-#include "image/extents.h"
-#include "image/snapshot.h"
+#include "format/extents.h"
+#include "snapshot/snapshot.h"
 
 struct bulk;
 
 /* Opens the bulk data of a snapshot and checks its whole index. A snapshot without bulk data has an
  * empty index. The snapshot must remain open. "snapshot-damaged" (the index does not match its
- * checksum), "copy-read", and the codes of image/extents.h. */
+ * checksum), "copy-read", and the codes of format/extents.h. */
 int snapshot_open_bulk(const struct snapshot *snapshot, struct bulk **ret_bulk,
                        struct error *error);
 
@@ -23,7 +23,7 @@ int snapshot_open_bulk(const struct snapshot *snapshot, struct bulk **ret_bulk,
  * above. */
 int bulk_open_directory(int directory, struct bulk **ret_bulk, struct error *error);
 
-/* Returns the index of extents (image/extents.h), which belongs to the bulk data. */
+/* Returns the index of extents (format/extents.h), which belongs to the bulk data. */
 const struct extent_index *bulk_index(const struct bulk *bulk);
 
 /* Returns a descriptor of a shard, for callers that read it by other means and verify the digests

@@ -14,7 +14,7 @@
 
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 
 enum {
     RUN_EXTENTS = 65536, /* 4 MiB */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes an index of extents (image/extents.h). Extents are added in any order, because several
+ * Writes an index of extents (format/extents.h). Extents are added in any order, because several
  * threads and devices write them. They are sorted on disk, so that the writer needs less than 5 MiB
  * of memory plus 4 KiB for each 65 536 extents.
  */
@@ -8,7 +8,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/error.h"
-#include "image/extents.h"
+#include "format/extents.h"
 
 struct extent_writer;
 
@@ -29,7 +29,7 @@ struct extent_writer *extent_writer_new(int directory);
 int extent_writer_add(struct extent_writer *writer, const struct extent *extent,
                       struct error *error);
 
-/* Writes the index to the empty file `fd`. May be called only once. Codes of image/extents.h,
+/* Writes the index to the empty file `fd`. May be called only once. Codes of format/extents.h,
  * "snapshot-write", "disk-full", "out-of-memory". */
 int extent_writer_finish(struct extent_writer *writer, int fd, const struct extent_shards *shards,
                          struct extent_totals *ret_totals, struct error *error);

@@ -8,7 +8,7 @@
 #include "basic/text.h"
 #include "copy/file.h"
 #include "copy/helper.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 #include "proc/maps.h"
 
 /* More threads than processors, because they spend their time waiting for the disk. */

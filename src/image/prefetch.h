@@ -4,7 +4,7 @@
 #pragma once
 
 #include "copy/progress.h"
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 /* Reads all files with several threads in a leaf process. "prefetch-memory": the snapshot is larger
  * than the available memory, and was not read. "copy-read", "interrupted". */

@@ -7,9 +7,9 @@
 
 #include "basic/text.h"
 #include "copy/parallel.h"
+#include "format/manifest.h"
 #include "image/bulk.h"
 #include "image/direct-reader.h"
-#include "image/manifest.h"
 
 enum {
     SNAPSHOT_MINIMUM = 64 << 20,

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "copy/helper.h"
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 /* Starts to read, up to 1 GiB. The caller stops it with helper_free(), and needs no result: the
  * data is verified when it is used. Returns NULL if there is nothing to gain. */

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "basic/clock.h"
-#include "image/extents.h"
+#include "format/extents.h"
 
 enum { MEASURED_BYTES = 8 << 20 };
 

@@ -15,8 +15,8 @@
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
+#include "format/manifest.h"
 #include "image/bulk-writer.h"
-#include "image/manifest.h"
 
 #ifndef SYS_cachestat
 #define SYS_cachestat 451

@@ -11,9 +11,9 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/working-directory.h"
 #include "records/directory.h"
 #include "records/retention.h"
+#include "snapshot/working-directory.h"
 
 enum { LOGS_KEPT = 16, ATTEMPTS = 8 };
 

@@ -4,7 +4,7 @@
  * ones.
  *
  * The processes that CRIU saves and restores inherit the descriptor of its log. So CRIU writes the
- * log to a directory in memory (image/working-directory.h). Through the descriptor a process can
+ * log to a directory in memory (snapshot/working-directory.h). Through the descriptor a process can
  * therefore reach no file of the state directory, and can't fill the disk.
  */
 #pragma once

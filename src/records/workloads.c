@@ -13,7 +13,7 @@
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "proc/tree.h"
 #include "records/directory.h"
 #include "records/record.h"

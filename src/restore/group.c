@@ -2,7 +2,7 @@
 /* The steps of a restore that the members of a group take together (docs/groups.md). */
 #include "basic/interrupt.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "restore/steps.h"
 
 int restore_group_exchange(const struct restore *restore, json_t *value, json_t **ret_values,

@@ -5,6 +5,6 @@ restore_lib = static_library('restore',
   'container/authority.c', 'container/cgroups.c', 'container/check.c', 'container/file-rights.c', 'container/files.c', 'container/helper.c', 'container/stopper.c', 'container/launcher.c',
   'container/identity.c', 'container/limits.c', 'container/marker.c', 'container/network.c', 'container/program-capabilities.c', 'container/restore.c',
   'container/authority-rule.c', 'container/check-driver.c', 'container/guard.c', 'container/leftovers.c', 'container/check-restored.c',
-  include_directories: source_dir, dependencies: [basic, proc, cuda, gpumem, image, store, criu, memory, container, jansson])
+  include_directories: source_dir, dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, container, jansson])
 restore = declare_dependency(link_with: restore_lib, include_directories: source_dir,
-  dependencies: [basic, proc, cuda, gpumem, image, store, criu, memory, group, container, extra, workload, jansson])
+  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, group, container, extra, workload, jansson])

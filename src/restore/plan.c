@@ -5,7 +5,7 @@
 
 #include "basic/text.h"
 #include "extra/attributes.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 #include "proc/terminals.h"
 #include "restore/steps.h"
 #include "workload/start.h"

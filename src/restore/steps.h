@@ -10,10 +10,10 @@
 #include "extra/kept-files.h"
 #include "group/session.h"
 #include "image/read-ahead.h"
-#include "image/snapshot.h"
-#include "image/verify.h"
 #include "restore/device-memory.h"
 #include "restore/restore.h"
+#include "snapshot/snapshot.h"
+#include "snapshot/verify.h"
 #include "store/group.h"
 #include "workload/phases.h"
 

@@ -8,8 +8,8 @@
 
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/manifest.h"
-#include "image/snapshot.h"
+#include "format/manifest.h"
+#include "snapshot/snapshot.h"
 
 enum { PROBLEM_MAXIMUM = 1024 };
 

@@ -14,8 +14,7 @@
 #include "basic/file.h"
 #include "basic/name-list.h"
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/tree.h"
+#include "format/layout.h"
 #include "protocol/vocabulary.h"
 #include "store/damage.h"
 #include "store/directory.h"
@@ -23,6 +22,7 @@
 #include "store/kept-names.h"
 #include "store/scratch.h"
 #include "store/store.h"
+#include "store/tree.h"
 
 enum { LOCK_TRIES = 25, LOCK_PAUSE_MSEC = 20 };
 

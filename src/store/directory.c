@@ -12,8 +12,8 @@
 #include "basic/file.h"
 #include "basic/name-list.h"
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/tree.h"
+#include "format/layout.h"
+#include "store/tree.h"
 
 int directory_versions_open(const struct store *store, const char *id, struct error *error)
 {

@@ -10,7 +10,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "store/ops.h"
 #include "store/store.h"
 #include "store/version.h"

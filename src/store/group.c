@@ -3,9 +3,9 @@
 
 #include "basic/json-member.h"
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/snapshot.h"
+#include "format/layout.h"
+#include "format/manifest.h"
+#include "snapshot/snapshot.h"
 #include "store/version.h"
 
 int group_record_read(const json_t *manifest, struct group_record *ret_record, struct error *error)

@@ -11,7 +11,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "proc/firewall.h"
 
 enum { LIST_MAXIMUM = 64 << 20 };

@@ -6,8 +6,8 @@
 
 #include "basic/array.h"
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/manifest.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "store/group.h"
 #include "store/ops.h"
 #include "store/store.h"

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The interface that each kind of store implements. Common functions are based on it: choosing the
- * newest version, listing and deleting (store/list.c), local files for CRIU (store/materialize.c),
- * retention (store/gc.c), staging and publishing (store/writer.c).
+ * newest version, listing and deleting (store/list.c), local files for CRIU
+ * (snapshot/materialize.c), retention (store/gc.c), staging and publishing (snapshot/writer.c).
  *
- * Callers check ids and versions first (image/layout.h), and use only paths that a manifest permits
- * (manifest_path_is_sound()). Functions return 0 or a negative errno, with an error code of
+ * Callers check ids and versions first (format/layout.h), and use only paths that a manifest
+ * permits (manifest_path_is_sound()). Functions return 0 or a negative errno, with an error code of
  * store/store.h.
  *
  * The interface is designed so that object stores can implement it, too.

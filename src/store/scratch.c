@@ -17,7 +17,7 @@
 #include "basic/name-list.h"
 #include "basic/text.h"
 #include "copy/digest.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "proc/process.h"
 #include "store/kept-names.h"
 

@@ -8,7 +8,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "store/kept-names.h"
 #include "store/ops.h"
 #include "store/scratch.h"

@@ -60,7 +60,7 @@ DEFINE_CLEANUP(free_store, struct store *, store_free)
  * directory.
  *
  * `reference` is ID@VERSION, or ID for the highest version. The snapshot can't be deleted until
- * snapshot_free(). Checks the manifest, but not the other files; for those see image/verify.h.
+ * snapshot_free(). Checks the manifest, but not the other files; for those see snapshot/verify.h.
  */
 int store_materialize(struct store *store, const char *reference, int cache,
                       struct snapshot **ret_snapshot, struct error *error);
@@ -69,8 +69,8 @@ int store_materialize(struct store *store, const char *reference, int cache,
  * "snapshot-missing". */
 int store_newest(struct store *store, const char *id, char **ret_version, struct error *error);
 
-/* Begins a new snapshot (store/writer.h), and removes the leftovers of writers of this id that have
- * died. `version` NULL: reserves the next version for this writer. The store must outlive the
+/* Begins a new snapshot (snapshot/writer.h), and removes the leftovers of writers of this id that
+ * have died. `version` NULL: reserves the next version for this writer. The store must outlive the
  * writer. "snapshot-exists": the version already exists. */
 int store_begin(struct store *store, const char *id, const char *version,
                 struct snapshot_writer **ret_writer, struct error *error);
@@ -107,7 +107,7 @@ int store_has(struct store *store, const char *id, const char *version, struct e
 
 /* Lists the snapshots with this id, or all if `id` is NULL. A store that does not exist yet is
  * empty. Ignores other files in the store. Damaged snapshots do not cause an error. Doesn't read
- * the contents of files; for those see image/verify.h. The caller releases the list with
+ * the contents of files; for those see snapshot/verify.h. The caller releases the list with
  * snapshot_list_done(). */
 int store_list(struct store *store, const char *id, struct snapshot_list *ret_list,
                struct error *error);

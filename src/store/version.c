@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "basic/file.h"
-#include "image/layout.h"
-#include "image/manifest.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 
 enum { COPY_BUFFER_BYTES = 1 << 20, SUM_MAXIMUM = 4096 };
 

@@ -13,8 +13,8 @@
 
 #include "basic/file.h"
 #include "image/bulk-writer.h"
+#include "snapshot/writer.h"
 #include "store/store.h"
-#include "store/writer.h"
 
 static int write_file(int directory, const char *name, long size)
 {

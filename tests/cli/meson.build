@@ -1,4 +1,4 @@
-make_snapshot = executable('make-snapshot', 'make-snapshot.c', dependencies: [image, store, jansson])
+make_snapshot = executable('make-snapshot', 'make-snapshot.c', dependencies: [snapshot, jansson])
 foreach name : ['snapshotctl', 'doctor', 'usage']
   test(name, python, args: [harness, files('test-' + name + '.py')],
     depends: [snapshotctl, make_snapshot, manual], protocol: 'tap', suite: 'cli', timeout: 180)

@@ -7,8 +7,8 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "format/extents.h"
 #include "fuzz.h"
-#include "image/extents.h"
 
 static void find_again(const struct extent_index *index, const struct extent *extent)
 {

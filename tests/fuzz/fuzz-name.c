@@ -5,9 +5,9 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "fuzz.h"
-#include "image/layout.h"
-#include "image/manifest.h"
 #include "store/scratch.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -9,9 +9,9 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "format/manifest.h"
 #include "fuzz.h"
-#include "image/manifest.h"
-#include "image/verify.h"
+#include "snapshot/verify.h"
 
 static const char *path;
 static int directory = -1;

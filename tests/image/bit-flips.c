@@ -16,8 +16,8 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "fixture.h"
-#include "image/tree.h"
-#include "image/verify.h"
+#include "snapshot/verify.h"
+#include "store/tree.h"
 
 struct scene {
     char *root;

@@ -20,8 +20,8 @@
 #include "basic/text.h"
 #include "copy/file.h"
 #include "fixture.h"
-#include "image/snapshot.h"
-#include "image/verify.h"
+#include "snapshot/snapshot.h"
+#include "snapshot/verify.h"
 
 enum { PAGE = 4096, STEP_LIMIT = 400 };
 

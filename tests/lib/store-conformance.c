@@ -16,8 +16,8 @@
 #include "basic/text.h"
 #include "fixture.h"
 #include "image/bulk.h"
-#include "image/snapshot.h"
-#include "image/verify.h"
+#include "snapshot/snapshot.h"
+#include "snapshot/verify.h"
 #include "store/gc.h"
 #include "store/ops.h"
 

@@ -9,7 +9,7 @@
 #include "basic/array.h"
 #include "basic/text.h"
 #include "fixture.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "store/gc.h"
 #include "store/ops.h"
 

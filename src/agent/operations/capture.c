@@ -15,10 +15,10 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/capture.h"
-#include "image/layout.h"
-#include "image/snapshot.h"
+#include "format/layout.h"
 #include "protocol/vocabulary.h"
 #include "restore/rehearsal.h"
+#include "snapshot/snapshot.h"
 #include "store/gc.h"
 #include "store/store.h"
 

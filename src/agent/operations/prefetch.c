@@ -7,10 +7,10 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/text.h"
-#include "image/pin.h"
 #include "image/prefetch.h"
-#include "image/snapshot.h"
 #include "proc/maps.h"
+#include "snapshot/pin.h"
+#include "snapshot/snapshot.h"
 #include "store/store.h"
 
 enum { LOWEST_PRIORITY = 19 };

@@ -13,11 +13,11 @@
 #include "basic/cleanup.h"
 #include "basic/text.h"
 #include "container/restored.h"
-#include "image/snapshot.h"
 #include "kube/object.h"
 #include "pods/template.h"
 #include "proc/process.h"
 #include "protocol/vocabulary.h"
+#include "snapshot/snapshot.h"
 
 static int64_t read_clock_usec(clockid_t clock)
 {

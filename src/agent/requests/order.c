@@ -8,7 +8,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 
 /* "tell" is a notification. Journals on running nodes have this name, so it stays. */
 static const char *const kinds[] = {"capture", "restore", "tell", "list", "prefetch"};

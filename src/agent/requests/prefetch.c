@@ -4,7 +4,7 @@
 #include <stdint.h>
 
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "protocol/vocabulary.h"
 
 /* An invalid request to restore is reported elsewhere. */

@@ -7,7 +7,7 @@
 
 #include "agent/requests/order.h"
 #include "basic/text.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "protocol/vocabulary.h"
 
 const char *protocol_name(enum protocol protocol)

@@ -4,8 +4,8 @@
 #include "basic/cleanup.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
-#include "image/working-directory.h"
 #include "proc/security-module.h"
+#include "snapshot/working-directory.h"
 
 void check_labels(struct inspection *inspection)
 {

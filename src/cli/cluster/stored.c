@@ -14,7 +14,7 @@
 #include "basic/text.h"
 #include "cli/cluster/agents.h"
 #include "cli/output.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "pods/references.h"
 
 enum { ARGUMENTS_MAXIMUM = 4096, REPORT_MAXIMUM = 1 << 20 };

@@ -7,7 +7,7 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "store/store.h"
 
 /* A name without a version is clear only if the snapshot has one version. Otherwise the user must

@@ -12,7 +12,7 @@
 #include "cli/inspect.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 #include "store/store.h"
 
 /* Replaces a file at once, so that no reader sees half a page. Devices, pipes and links such

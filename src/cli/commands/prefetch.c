@@ -8,8 +8,8 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "image/pin.h"
 #include "image/prefetch.h"
+#include "snapshot/pin.h"
 #include "store/store.h"
 #include "workload/phases.h"
 

@@ -7,7 +7,7 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "image/layout.h"
+#include "format/layout.h"
 #include "records/suspensions.h"
 #include "records/workloads.h"
 #include "store/store.h"

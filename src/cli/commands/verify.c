@@ -9,7 +9,7 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "image/verify.h"
+#include "snapshot/verify.h"
 #include "store/damage.h"
 #include "store/store.h"
 #include "workload/phases.h"

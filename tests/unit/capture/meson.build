@@ -3,7 +3,7 @@ test('source-end',
   executable('test-source-end', 'test-source-end.c', dependencies: [basic, proc, capture, cmocka]),
   suite: 'unit')
 test('capture-failure',
-  executable('test-failure', 'test-failure.c', dependencies: [capture, image_fixture]),
+  executable('test-failure', 'test-failure.c', dependencies: [capture, snapshot_fixture]),
   suite: 'unit')
 test('capture-environment',
   executable('test-environment', 'test-environment.c', dependencies: [capture, cmocka]),

@@ -11,7 +11,7 @@ endforeach
 
 test('container-large-files',
   executable('test-container-large-files', 'test-large-files.c',
-    dependencies: [container_fixture, store]),
+    dependencies: [container_fixture, snapshot]),
   suite: ['unit', 'thread'], timeout: 300)
 
 foreach name : ['gate', 'oci-spec', 'record', 'printable', 'view']

@@ -22,8 +22,8 @@
 #include "copy/engine.h"
 #include "fixture.h"
 #include "rootfs/large-files.h"
+#include "snapshot/writer.h"
 #include "store/store.h"
-#include "store/writer.h"
 
 enum { MIB = 1 << 20, PAGE = 4096 };
 

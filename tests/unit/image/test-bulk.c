@@ -18,9 +18,9 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "fixture.h"
+#include "format/manifest.h"
 #include "image/bulk.h"
-#include "image/manifest.h"
-#include "image/verify.h"
+#include "snapshot/verify.h"
 
 struct scene {
     char *root;

@@ -1,10 +1,10 @@
 foreach name : ['select', 'save']
   test('memory-' + name,
     executable('test-' + name, 'test-' + name + '.c',
-      dependencies: [basic, proc, image, memory, jansson, cmocka]),
+      dependencies: [basic, proc, snapshot, memory, jansson, cmocka]),
     suite: 'unit')
 endforeach
 test('memory-load',
   executable('test-load', 'test-load.c',
-    dependencies: [basic, proc, criu_messages, memory, image_fixture, jansson]),
+    dependencies: [basic, proc, criu_messages, memory, snapshot_fixture, jansson]),
   suite: 'unit')

@@ -1,12 +1,12 @@
-# Needs the fixture of tests/unit/image.
-foreach name : ['directory', 'file-systems', 'url', 'writer']
+# Needs the fixture of tests/unit/snapshot.
+foreach name : ['directory', 'file-systems', 'url']
   test('store-' + name,
-    executable('test-store-' + name, 'test-' + name + '.c', dependencies: image_fixture),
+    executable('test-store-' + name, 'test-' + name + '.c', dependencies: snapshot_fixture),
     suite: 'unit', timeout: 120)
 endforeach
 test('store-conformance',
   executable('test-store-conformance', 'test-conformance.c',
     files('../../lib/store-conformance.c', '../../lib/store-memory.c'),
     include_directories: include_directories('../../lib'),
-    dependencies: [image_fixture, dependency('threads')]),
+    dependencies: [snapshot_fixture, dependency('threads')]),
   suite: ['unit', 'thread'], timeout: 120)

@@ -8,9 +8,9 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "fixture.h"
-#include "image/tree.h"
 #include "store-conformance.h"
 #include "store-memory.h"
+#include "store/tree.h"
 
 #define MUST(condition)                                                           \
     do {                                                                          \

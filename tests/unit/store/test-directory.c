@@ -19,10 +19,10 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "fixture.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/snapshot.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "protocol/vocabulary.h"
+#include "snapshot/snapshot.h"
 #include "store/gc.h"
 #include "store/scratch.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/tree.h"
+#include "store/tree.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/pin.h"
+#include "snapshot/pin.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,8 +17,8 @@
 #include "basic/ipc.h"
 #include "basic/leaf.h"
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/manifest.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "proc/maps.h"
 
 enum { CHECK_MSEC = 100 };

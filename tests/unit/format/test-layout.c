@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
-#include "image/layout.h"
-#include "image/manifest.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "store/scratch.h"
 
 static void test_ids(void **state)

@@ -18,7 +18,7 @@ struct snapshot;
 struct manifest;
 
 /* Opens the directory of a snapshot outside of a store. Checks the manifest, but not the other
- * files; for those see image/verify.h. Snapshots in a store are opened with store/store.h. */
+ * files; for those see snapshot/verify.h. Snapshots in a store are opened with store/store.h. */
 int snapshot_open_path(const char *path, struct snapshot **ret_snapshot, struct error *error);
 
 /* The same for an open directory, which the caller should have locked. Takes ownership of `fd`,
@@ -51,7 +51,7 @@ const char *snapshot_version(const struct snapshot *snapshot);
 const char *snapshot_created(const struct snapshot *snapshot); /* "2026-11-21T10:11:12Z" */
 uint64_t snapshot_bytes(const struct snapshot *snapshot);      /* all files except the manifest */
 const json_t *snapshot_manifest(const struct snapshot *snapshot);
-const struct manifest *snapshot_contents(const struct snapshot *snapshot); /* image/manifest.h */
+const struct manifest *snapshot_contents(const struct snapshot *snapshot); /* format/manifest.h */
 
 /* Opens a file of the snapshot for reading, without checking its size and checksum. Returns a
  * descriptor or a negative errno. -ENOENT: the file is missing, or the manifest does not list

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -12,9 +12,9 @@
 #include "basic/file.h"
 #include "basic/mount.h"
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/restore-view.h"
+#include "format/layout.h"
+#include "format/manifest.h"
+#include "snapshot/restore-view.h"
 
 struct snapshot {
     int directory;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "store/writer.h"
+#include "snapshot/writer.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -13,12 +13,12 @@
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "image/bulk-writer.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/seal-ahead.h"
-#include "image/seal.h"
 #include "image/writeback.h"
+#include "snapshot/seal-ahead.h"
+#include "snapshot/seal.h"
 #include "store/ops.h"
 #include "store/staging.h"
 #include "store/store.h"

@@ -24,9 +24,9 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "fixture.h"
-#include "image/manifest.h"
-#include "image/snapshot.h"
-#include "image/verify.h"
+#include "format/manifest.h"
+#include "snapshot/snapshot.h"
+#include "snapshot/verify.h"
 #include "store/kept-names.h"
 #include "store/scratch.h"
 

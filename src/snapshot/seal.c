@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/seal.h"
+#include "snapshot/seal.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,11 +17,11 @@
 #include "copy/file.h"
 #include "copy/helper.h"
 #include "copy/parallel.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "image/bulk-writer.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/seal-ahead.h"
-#include "image/tree.h"
+#include "snapshot/seal-ahead.h"
+#include "store/tree.h"
 
 enum {
     HELPER_BYTES = 32 * 1024 * 1024, /* less data in memory is not worth a helper process */

@@ -13,7 +13,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 
 #define SUM "00112233445566778899aabbccddeeff"
 

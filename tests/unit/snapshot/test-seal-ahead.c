@@ -14,8 +14,8 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/file.h"
-#include "image/seal-ahead.h"
-#include "image/seal.h"
+#include "snapshot/seal-ahead.h"
+#include "snapshot/seal.h"
 
 enum { FIRST_WAIT_MSEC = 50, LAST_WAIT_MSEC = 12800, MARKS = 7 };
 

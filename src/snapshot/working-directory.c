@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/working-directory.h"
+#include "snapshot/working-directory.h"
 
 #include <dirent.h>
 #include <errno.h>

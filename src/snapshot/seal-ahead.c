@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/seal-ahead.h"
+#include "snapshot/seal-ahead.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/extents.h"
+#include "format/extents.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -44,7 +44,7 @@ const char *snapshot_writer_id(const struct snapshot_writer *writer);
 const char *snapshot_writer_version(const struct snapshot_writer *writer);
 
 /* Starts to calculate checksums while CRIU writes the memory of processes to the directory `images`
- * (image/seal-ahead.h). The next call of snapshot_writer_seal() uses them. Bulk data goes to the
+ * (snapshot/seal-ahead.h). The next call of snapshot_writer_seal() uses them. Bulk data goes to the
  * disk early, too (image/writeback.h). */
 int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struct error *error);
 

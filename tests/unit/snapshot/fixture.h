@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 #include "image/bulk-writer.h"
+#include "snapshot/writer.h"
 #include "store/store.h"
-#include "store/writer.h"
 
 /* Creates a new directory in $TMPDIR or /tmp. The caller frees the path. */
 char *fixture_root(void);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/manifest.h"
+#include "format/manifest.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -8,8 +8,8 @@
 #include "basic/cleanup.h"
 #include "basic/json-shape.h"
 #include "basic/text.h"
-#include "image/extents.h"
-#include "image/layout.h"
+#include "format/extents.h"
+#include "format/layout.h"
 
 #define report_invalid(error, ...)                                                              \
     ((void)error_set(error, "snapshot-manifest", 0, "The manifest is not valid: " __VA_ARGS__), \

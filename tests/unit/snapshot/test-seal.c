@@ -19,7 +19,7 @@
 #include "basic/error.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/seal.h"
+#include "snapshot/seal.h"
 
 struct scene {
     char path[32];

@@ -17,7 +17,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
-#include "image/working-directory.h"
+#include "snapshot/working-directory.h"
 
 static void expect_directory(void)
 {

@@ -16,7 +16,7 @@
  * The file system is not attached to any path. It exists as long as a descriptor of it is open, and
  * `..` does not lead out of it.
  */
-#include "image/restore-view.h"
+#include "snapshot/restore-view.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -35,7 +35,7 @@
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "copy/file.h"
-#include "image/manifest.h"
+#include "format/manifest.h"
 
 enum {
     COPIED_TOGETHER =

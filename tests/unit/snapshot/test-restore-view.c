@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "fixture.h"
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 enum { LARGE = 3 << 20 };
 

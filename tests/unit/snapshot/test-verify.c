@@ -23,8 +23,8 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "fixture.h"
-#include "image/manifest.h"
-#include "image/verify.h"
+#include "format/manifest.h"
+#include "snapshot/verify.h"
 
 /* A root with the snapshot one@1, and its directory. */
 struct scene {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/verify.h"
+#include "snapshot/verify.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,10 +13,10 @@
 #include "basic/text.h"
 #include "copy/file.h"
 #include "copy/helper.h"
+#include "format/layout.h"
+#include "format/manifest.h"
 #include "image/bulk-verify.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/tree.h"
+#include "store/tree.h"
 
 enum {
     BULK_BYTES = 16 * 1024 * 1024,

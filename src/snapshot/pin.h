@@ -3,7 +3,7 @@
  * such as those of an image that is being pulled. */
 #pragma once
 
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 /*
  * Starts a process that locks all files of the snapshot in memory, and returns when it has done so.

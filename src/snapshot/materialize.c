@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 
 #include "basic/text.h"
-#include "image/layout.h"
-#include "image/manifest.h"
-#include "image/snapshot.h"
+#include "format/layout.h"
+#include "format/manifest.h"
+#include "snapshot/snapshot.h"
 #include "store/staging.h"
 #include "store/store.h"
 #include "store/version.h"

@@ -10,7 +10,7 @@
 
 #include "basic/error.h"
 #include "copy/progress.h"
-#include "image/snapshot.h"
+#include "snapshot/snapshot.h"
 
 enum verify_scope {
     VERIFY_METADATA, /* names, types and sizes of all files; contents of all files but bulk files */
