@@ -47,7 +47,7 @@ struct manifest {
     size_t file_count;
     const char **directories; /* sorted by path */
     size_t directory_count;
-    const struct manifest_file *bulk_index; /* image/bulk.h; NULL in format 1 */
+    const struct manifest_file *bulk_index; /* bulk/bulk.h; NULL in format 1 */
     const struct manifest_file **shards;    /* in the order of their numbers */
     size_t shard_count;
 };

@@ -6,9 +6,9 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "bulk/bulk.h"
 #include "copy/progress.h"
 #include "gpumem/gpu.h"
-#include "image/bulk.h"
 
 /* An address in the memory of a GPU. `gpu`: its number in struct gpus. */
 struct device_location {

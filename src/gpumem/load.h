@@ -7,10 +7,10 @@
 #include <sys/types.h>
 
 #include "basic/cleanup.h"
+#include "bulk/bulk.h"
 #include "copy/progress.h"
 #include "cuda/device-map.h"
 #include "gpumem/objects.h"
-#include "image/bulk.h"
 #include "snapshot/snapshot.h"
 
 struct device_load;

@@ -41,5 +41,5 @@ void device_pieces_notify(struct device_pieces *pieces, const uint64_t *sizes, s
 /* Returns the source for a copy job. `pieces` has to exist until the job ends. */
 struct copy_endpoint device_pieces_source(struct device_pieces *pieces);
 
-/* Describes an object for image/bulk-sink.h. `context`: the pieces. */
+/* Describes an object for bulk/sink.h. `context`: the pieces. */
 struct extent device_pieces_identify(void *context, size_t object);

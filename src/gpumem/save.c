@@ -10,6 +10,7 @@
 #include "basic/ipc.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "bulk/sink.h"
 #include "copy/helper.h"
 #include "gpumem/buffer.h"
 #include "gpumem/gpu.h"
@@ -17,7 +18,6 @@
 #include "gpumem/pieces.h"
 #include "gpumem/shared-objects.h"
 #include "gpumem/zeros.h"
-#include "image/bulk-sink.h"
 
 enum {
     PIECE = ZEROS_PIECE,

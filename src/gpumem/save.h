@@ -12,10 +12,10 @@
 
 #include "basic/cleanup.h"
 #include "basic/reporter.h"
+#include "bulk/writer.h"
 #include "copy/helper.h"
 #include "copy/progress.h"
 #include "cuda/driver-abi.h"
-#include "image/bulk-writer.h"
 
 struct device_save;
 

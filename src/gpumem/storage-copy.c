@@ -6,11 +6,11 @@
 #include <sys/mman.h>
 
 #include "basic/text.h"
+#include "bulk/sink.h"
 #include "copy/parallel.h"
 #include "gpumem/fill.h"
 #include "gpumem/pieces.h"
 #include "gpumem/zeros.h"
-#include "image/bulk-sink.h"
 
 enum { BUFFERS = 4 * STORED_SHARDS, GRANULE = 2 << 20 };
 

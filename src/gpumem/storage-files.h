@@ -2,7 +2,7 @@
 /*
  * Files of the storage path (gpumem/storage.h) in a snapshot that is being written. The GPU worker
  * writes `device/N.json`, which describes the device memory of process N (gpumem/objects.h), and
- * the bytes as bulk data (image/bulk.h) in `device/N`. The owner of the snapshot then moves the
+ * the bytes as bulk data (bulk/bulk.h) in `device/N`. The owner of the snapshot then moves the
  * bytes to the snapshot's other bulk data.
  */
 #pragma once
@@ -10,9 +10,9 @@
 #include <sys/types.h>
 
 #include "basic/cleanup.h"
+#include "bulk/bulk.h"
+#include "bulk/writer.h"
 #include "gpumem/objects.h"
-#include "image/bulk-writer.h"
-#include "image/bulk.h"
 
 /* --- the worker --- */
 

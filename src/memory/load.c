@@ -14,12 +14,12 @@
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
 #include "basic/text.h"
+#include "bulk/read-queue.h"
 #include "copy/engine.h"
 #include "copy/helper.h"
 #include "copy/parallel.h"
 #include "criu/images/memory.h"
 #include "cuda/huge-pages.h"
-#include "image/read-queue.h"
 #include "memory/huge-pages.h"
 #include "proc/process.h"
 

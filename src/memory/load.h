@@ -6,9 +6,9 @@
  */
 #pragma once
 
+#include "bulk/bulk.h"
 #include "copy/progress.h"
 #include "criu/images/forked-pages.h"
-#include "image/bulk.h"
 #include "memory/select.h"
 
 struct memory_load {

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "basic/text.h"
+#include "bulk/sink.h"
 #include "copy/engine.h"
 #include "copy/helper.h"
-#include "image/bulk-sink.h"
 
 enum { PIECE = 1 << 20 };
 

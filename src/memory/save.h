@@ -7,8 +7,8 @@
 #pragma once
 
 #include "basic/cleanup.h"
+#include "bulk/writer.h"
 #include "copy/progress.h"
-#include "image/bulk-writer.h"
 #include "memory/select.h"
 
 /* Reads `size` bytes from `offset` in a selected range. Error: "process-unreadable". */

@@ -10,8 +10,8 @@
 #include "basic/array.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "bulk/sink.h"
 #include "copy/helper.h"
-#include "image/bulk-sink.h"
 
 enum {
     WORTHWHILE = 16 << 20,

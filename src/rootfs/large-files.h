@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Contents of large files. A single thread writes and reads an archive, which is slow for large
- * files. Their contents are bulk data of the snapshot instead (image/bulk-writer.h), which several
+ * files. Their contents are bulk data of the snapshot instead (bulk/writer.h), which several
  * threads copy and check; the archive has only their numbers.
  */
 #pragma once
@@ -10,9 +10,9 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+#include "bulk/bulk.h"
+#include "bulk/writer.h"
 #include "copy/progress.h"
-#include "image/bulk-writer.h"
-#include "image/bulk.h"
 
 struct large_file;
 

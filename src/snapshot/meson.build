@@ -1,5 +1,6 @@
 snapshot_lib = static_library('snapshot',
-  'materialize.c', 'pin.c', 'restore-view.c', 'seal.c', 'seal-ahead.c', 'snapshot.c', 'verify.c',
+  'materialize.c', 'pin.c', 'prefetch.c', 'read-ahead.c',
+  'restore-view.c', 'seal.c', 'seal-ahead.c', 'snapshot.c', 'verify.c',
   'working-directory.c', 'writer.c',
   include_directories: source_dir, dependencies: store)
 snapshot = declare_dependency(link_with: snapshot_lib, include_directories: source_dir,

@@ -14,12 +14,12 @@
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "bulk/writer.h"
 #include "copy/file.h"
 #include "copy/helper.h"
 #include "copy/parallel.h"
 #include "format/layout.h"
 #include "format/manifest.h"
-#include "image/bulk-writer.h"
 #include "snapshot/seal-ahead.h"
 #include "store/tree.h"
 

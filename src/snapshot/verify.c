@@ -11,11 +11,11 @@
 #include "basic/array.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "bulk/verify.h"
 #include "copy/file.h"
 #include "copy/helper.h"
 #include "format/layout.h"
 #include "format/manifest.h"
-#include "image/bulk-verify.h"
 #include "store/tree.h"
 
 enum {

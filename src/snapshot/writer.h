@@ -34,7 +34,7 @@ const char *snapshot_writer_path(const struct snapshot_writer *writer);
 /* Chooses the compression of bulk data. Must come before snapshot_writer_begin_bulk(). */
 void snapshot_writer_set_compression(struct snapshot_writer *writer, enum compression compression);
 
-/* Returns the writer for the bulk data of the snapshot (image/bulk-writer.h), which belongs to
+/* Returns the writer for the bulk data of the snapshot (bulk/writer.h), which belongs to
  * `writer`. The first call creates it. All bulk data has to be complete before the snapshot is
  * sealed. */
 int snapshot_writer_begin_bulk(struct snapshot_writer *writer, struct bulk_writer **ret_bulk,
@@ -45,7 +45,7 @@ const char *snapshot_writer_version(const struct snapshot_writer *writer);
 
 /* Starts to calculate checksums while CRIU writes the memory of processes to the directory `images`
  * (snapshot/seal-ahead.h). The next call of snapshot_writer_seal() uses them. Bulk data goes to the
- * disk early, too (image/writeback.h). */
+ * disk early, too (bulk/writeback.h). */
 int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struct error *error);
 
 /* Calculates the checksums of all files, and syncs them to the disk. Nothing may write to the files

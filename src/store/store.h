@@ -56,7 +56,7 @@ DEFINE_CLEANUP(free_store, struct store *, store_free)
  * Opens a snapshot, with its files in a local directory as CRIU requires. If the store is a
  * directory, the files are used in place. For a remote store they are copied to a temporary
  * directory in `cache`, except for the shards of bulk data, which are read from the store
- * (image/bulk.h). `cache` is a descriptor that remains the caller's, or -1 for the store's scratch
+ * (bulk/bulk.h). `cache` is a descriptor that remains the caller's, or -1 for the store's scratch
  * directory.
  *
  * `reference` is ID@VERSION, or ID for the highest version. The snapshot can't be deleted until

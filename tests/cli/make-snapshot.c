@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "basic/file.h"
-#include "image/bulk-writer.h"
+#include "bulk/writer.h"
 #include "snapshot/writer.h"
 #include "store/store.h"
 

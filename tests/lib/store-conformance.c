@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "basic/text.h"
+#include "bulk/bulk.h"
 #include "fixture.h"
-#include "image/bulk.h"
 #include "snapshot/snapshot.h"
 #include "snapshot/verify.h"
 #include "store/gc.h"

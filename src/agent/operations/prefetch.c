@@ -7,9 +7,9 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/text.h"
-#include "image/prefetch.h"
 #include "proc/maps.h"
 #include "snapshot/pin.h"
+#include "snapshot/prefetch.h"
 #include "snapshot/snapshot.h"
 #include "store/store.h"
 

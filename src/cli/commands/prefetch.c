@@ -8,8 +8,8 @@
 #include "basic/text.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "image/prefetch.h"
 #include "snapshot/pin.h"
+#include "snapshot/prefetch.h"
 #include "store/store.h"
 #include "workload/phases.h"
 

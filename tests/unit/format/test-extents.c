@@ -17,8 +17,8 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "bulk/extent-writer.h"
 #include "fixture.h"
-#include "image/extent-writer.h"
 
 static const uint64_t sizes[] = {1 << 20, 1 << 20};
 static const struct extent_shards shards = {.sizes = sizes, .count = 2};

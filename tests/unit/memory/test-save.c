@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "basic/file.h"
-#include "image/bulk.h"
+#include "bulk/bulk.h"
 #include "memory/save.h"
 
 enum { PAGE = 4096, RANGES = 20000 };
@@ -118,7 +118,7 @@ static void expect_saved(int directory, uint64_t size)
     assert_int_equal(found, size);
 }
 
-/* On a tmpfs, memory is read directly into the file (image/shard-window.h). */
+/* On a tmpfs, memory is read directly into the file (bulk/shard-window.h). */
 static void zeros_are_left_out_in_memory(void **state)
 {
     char path[] = "/dev/shm/stasis-save.XXXXXX";

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "image/bulk-writer.h"
+#include "bulk/writer.h"
 #include "snapshot/writer.h"
 #include "store/store.h"
 

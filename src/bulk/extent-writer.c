@@ -4,7 +4,7 @@
  * run. At the end all runs are read at the same time, and the smallest of their next extents is
  * written to the index.
  */
-#include "image/extent-writer.h"
+#include "bulk/extent-writer.h"
 
 #include <assert.h>
 #include <errno.h>

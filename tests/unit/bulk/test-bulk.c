@@ -17,9 +17,9 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "bulk/bulk.h"
 #include "fixture.h"
 #include "format/manifest.h"
-#include "image/bulk.h"
 #include "snapshot/verify.h"
 
 struct scene {

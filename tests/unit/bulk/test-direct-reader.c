@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "basic/clock.h"
+#include "bulk/direct-reader.h"
 #include "fixture.h"
-#include "image/direct-reader.h"
 
 enum { SIZE = 1 << 20 };
 

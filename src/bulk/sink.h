@@ -8,8 +8,8 @@
 #pragma once
 
 #include "basic/cleanup.h"
+#include "bulk/writer.h"
 #include "copy/engine.h"
-#include "image/bulk-writer.h"
 
 struct bulk_sink;
 

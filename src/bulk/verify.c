@@ -4,7 +4,7 @@
  * to no extent have to be zero. To find them, a map records for each block whether it belongs to an
  * extent; it needs 32 MiB for a shard of 1 TiB.
  */
-#include "image/bulk-verify.h"
+#include "bulk/verify.h"
 
 #include <errno.h>
 #include <inttypes.h>

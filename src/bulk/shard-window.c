@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/shard-window.h"
+#include "bulk/shard-window.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
 /* Appends data to a shard, in the way that is fastest on its file system. For one thread. */
 #pragma once
 
-#include "image/shard-window.h"
+#include "bulk/shard-window.h"
 
 struct shard_writer {
     int fd;          /* borrowed */

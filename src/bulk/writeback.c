@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/writeback.h"
+#include "bulk/writeback.h"
 
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -15,8 +15,8 @@
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
+#include "bulk/writer.h"
 #include "format/manifest.h"
-#include "image/bulk-writer.h"
 
 #ifndef SYS_cachestat
 #define SYS_cachestat 451

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "basic/error.h"
+#include "bulk/bulk.h"
 #include "copy/progress.h"
-#include "image/bulk.h"
 
 /* The damage of a shard. All fields are zero if it is intact. */
 struct bulk_damage {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/prefetch.h"
+#include "snapshot/prefetch.h"
 
 #include <errno.h>
 #include <stdlib.h>

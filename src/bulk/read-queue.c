@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/read-queue.h"
+#include "bulk/read-queue.h"
 
 #include <errno.h>
 #include <liburing.h>

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/read-ahead.h"
+#include "snapshot/read-ahead.h"
 
 #include <linux/magic.h>
 #include <stdatomic.h>
 #include <sys/statfs.h>
 
 #include "basic/text.h"
+#include "bulk/bulk.h"
+#include "bulk/direct-reader.h"
 #include "copy/parallel.h"
 #include "format/manifest.h"
-#include "image/bulk.h"
-#include "image/direct-reader.h"
 
 enum {
     SNAPSHOT_MINIMUM = 64 << 20,

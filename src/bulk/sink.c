@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/bulk-sink.h"
+#include "bulk/sink.h"
 
 #include <errno.h>
 #include <stdatomic.h>
@@ -11,7 +11,7 @@
 #include "basic/array.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "image/shard-writer.h"
+#include "bulk/shard-writer.h"
 
 enum { EXTENTS_READ = 256 };
 

@@ -23,7 +23,7 @@ struct bulk_writer;
  * writer. "snapshot-write", "disk-full". */
 int bulk_writer_new(int directory, struct bulk_writer **ret_writer, struct error *error);
 
-/* How jobs that start later compress their data (image/bulk-sink.h). By default they don't. */
+/* How jobs that start later compress their data (bulk/sink.h). By default they don't. */
 void bulk_writer_set_compression(struct bulk_writer *writer, enum compression compression);
 enum compression bulk_writer_compression(const struct bulk_writer *writer);
 

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "image/bulk.h"
+#include "bulk/bulk.h"
 
 struct read_queue;
 

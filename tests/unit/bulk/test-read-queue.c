@@ -12,11 +12,11 @@
 #include <string.h>
 
 #include "basic/text.h"
+#include "bulk/direct-reader.h"
+#include "bulk/read-queue.h"
+#include "bulk/writer.h"
 #include "fixture.h"
-#include "image/bulk-writer.h"
-#include "image/direct-reader.h"
-#include "image/read-ahead.h"
-#include "image/read-queue.h"
+#include "snapshot/read-ahead.h"
 
 enum { COUNT = 80, MIB = 1 << 20 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/bulk-writer.h"
+#include "bulk/writer.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -11,9 +11,9 @@
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "bulk/extent-writer.h"
 #include "format/layout.h"
 #include "format/manifest.h"
-#include "image/extent-writer.h"
 
 struct bulk_writer {
     int directory;

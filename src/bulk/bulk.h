@@ -44,7 +44,7 @@ int bulk_read_extent(const struct bulk *bulk, const struct extent *extent, void 
 void bulk_map_shards(struct bulk *bulk);
 
 /* The steps of bulk_read_extent(), for extents that are not zero. The first one returns a
- * descriptor of the shard with O_DIRECT, or -1 (image/direct-reader.h). Call it once for each
+ * descriptor of the shard with O_DIRECT, or -1 (bulk/direct-reader.h). Call it once for each
  * extent. */
 int bulk_direct_shard(const struct bulk *bulk, const struct extent *extent);
 

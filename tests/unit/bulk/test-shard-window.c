@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
+#include "bulk/shard-window.h"
 #include "fixture.h"
-#include "image/shard-window.h"
 
 enum { BEFORE = 3 * 4096, PIECE = 1 << 20, PIECES = 45 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/direct-reader.h"
+#include "bulk/direct-reader.h"
 
 #include <fcntl.h>
 #include <linux/magic.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/bulk.h"
+#include "bulk/bulk.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,12 +13,12 @@
 
 #include "basic/file.h"
 #include "basic/text.h"
+#include "bulk/direct-reader.h"
+#include "bulk/writer.h"
 #include "copy/compression.h"
 #include "copy/file.h"
 #include "copy/hash.h"
 #include "format/manifest.h"
-#include "image/bulk-writer.h"
-#include "image/direct-reader.h"
 
 enum { CHECK_BYTES = 64 * 1024, STEP_BYTES = 256 * 1024, DISK_THREADS = 8 };
 

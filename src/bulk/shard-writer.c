@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "image/shard-writer.h"
+#include "bulk/shard-writer.h"
 
 #include <errno.h>
 #include <string.h>
