@@ -14,9 +14,8 @@ check: ## the quick loop: units, simulations, the command line and a few restore
 test: ## run all suites, a selection of them with sanitizers, and lint (as root)
 	@tools/test
 
-test-long: ## also all suites with sanitizers, packages, fuzzing, coverage and the virtual machine
+test-long: ## the rest: all suites with sanitizers, packages, fuzzing, long random runs, the virtual machine
 	@tools/test --long
-	@tests/vm/run
 
 test-vm: build ## test with AppArmor, SELinux and cgroup v2 in a virtual machine (as root)
 	@tests/vm/run

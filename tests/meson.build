@@ -19,3 +19,16 @@ subdir('deploy')
 subdir('vm')
 subdir('lint')
 subdir('harness')
+
+# Long random runs, for `make test-long`: other seeds than the suites have by default, and more of them.
+random_runs = {
+  'random memory': ['root/random-memory.py', {'RANDOM_MEMORY_SEEDS': '13-72'}],
+  'history': ['root/history.py', {'HISTORY_SEEDS': '4-6', 'HISTORY_ROUNDS': '60'}],
+  'flips': ['root/flips.py', {'STASIS_SEED': '2', 'STASIS_FLIPS': '300'}],
+}
+foreach name, run : random_runs
+  test('long ' + name, python, args: [harness, files(run[0])], env: run[1], suite: 'random', protocol: 'tap',
+    timeout: 1800)
+endforeach
+test('long kill criu', kill_criu, env: {'KILL_CRIU_ROUNDS': '100'}, suite: 'random', protocol: 'tap', timeout: 1800,
+  args: [kill_criu_workload, get_option('criu_prefix') / 'criu', '20:60', '10:8', '10:1', '20:8:guard'])

@@ -6,4 +6,10 @@ basic_lib = static_library('basic',
            '-DSTASIS_SOURCE_DIRECTORY="' + meson.project_source_root() + '"',
            '-DSTASIS_LIBEXEC_DIRECTORY="' + libexecdir + '"'],
   include_directories: source_dir)
-basic = declare_dependency(link_with: basic_lib, include_directories: source_dir)
+sanitizer_reports = []
+if get_option('tests') and get_option('b_sanitize') != 'none'
+  sanitizer_reports = static_library('sanitizer-reports',
+    meson.project_source_root() / 'tests/lib/sanitizer-reports.c')
+endif
+basic = declare_dependency(link_with: basic_lib, link_whole: sanitizer_reports,
+  include_directories: source_dir)

@@ -10,3 +10,9 @@ test('examples', find_program('test-examples'), suite: 'lint', protocol: 'tap', 
 test('lint', find_program(tools / 'lint'), args: ['--tap', '--build', meson.project_build_root()],
   suite: 'lint', protocol: 'tap', timeout: 1200)
 test('scripts', find_program('test-scripts'), suite: 'lint', protocol: 'tap', timeout: 180)
+
+if get_option('b_sanitize').contains('address')
+  faulty = executable('faulty', 'faulty.c', dependencies: basic)
+  test('sanitizers', python, args: [harness, files('test-sanitizers.py')], depends: faulty,
+    suite: 'unit', protocol: 'tap', timeout: 120)
+endif

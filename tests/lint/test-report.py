@@ -2,19 +2,20 @@
 """tools/test-report counts what the test runs say, and is not pleased with silence."""
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
 
 import pytest
 
-from harness import SOURCE, equal
+from harness import SOURCE, contains, equal
 
 REPORT = SOURCE / "tools/test-report"
 
 
-def entry(result, stdout="", name="suite / a"):
-    return {"name": name, "result": result, "stdout": stdout, "returncode": 0, "duration": 1.0}
+def entry(result, stdout="", name="suite / a", **more):
+    return {"name": name, "result": result, "stdout": stdout, "returncode": 0, "duration": 1.0, **more}
 
 
 # what the log holds, status, last line
@@ -45,6 +46,10 @@ CASES = [
      "2 passed, 0 failed, 1 skipped"),
     ("cmocka that broke off", [entry("FAIL", "[==========] Running 3 test(s).\n[       OK ] a\n")],
      1, "1 passed, 2 failed, 0 skipped"),
+    ("a sanitizer under an OK", [entry("OK", stderr="SUMMARY: AddressSanitizer: heap-use-after-free a.c:1\n")], 1,
+     "1 passed, 1 failed, 0 skipped"),
+    ("undefined behaviour under an OK", [entry("OK", "1..1\nok 1 - a\n# a.c:1:2: runtime error: shift\n")], 1,
+     "1 passed, 1 failed, 0 skipped"),
 ]
 
 
@@ -78,11 +83,51 @@ def test_repeated_programs(tmp_path):
           f"gcc={log}\troot\ttwo words\ngcc={log}\troot\tother\n", "the failed ones")
     again = write_log(tmp_path / "again.json", [good, bad])
     done = report(f"gcc={log}", "--again", f"gcc={again}")
-    equal((done.returncode, done.stdout.splitlines()),
-          (1, ["failed at first, and passed when repeated alone (find out why):",
-               "  gcc p:root+unit / two words: b", "    # too late", "failed, and what they said:",
-               "  gcc p:root / other: ended with FAIL, status 0", "failed:",
-               "  gcc p:root / other: ended with FAIL, status 0", "3 passed, 1 failed, 0 skipped"]), "the report")
+    equal(done.returncode, 1)
+    contains(done.stdout, "repeated alone, it did not fail: gcc p:root+unit / two words\n"
+                          "repeated alone, it failed again: gcc p:root / other\n")
+    equal(done.stdout.splitlines()[-1], "2 passed, 2 failed, 0 skipped", "a repeat changes no result")
+
+
+def test_unstable_tests(tmp_path):
+    unstable = tmp_path / "unstable.txt"
+    unstable.write_text("# a comment\nsuite / a: b -- a race\nsuite / c: d -- a port\n")
+
+    def result(stdout):
+        done = report("--unstable", unstable, f"gcc={write_log(tmp_path / 'log.json', [entry('FAIL', stdout)])}")
+        contains(done.stdout, "known to be unstable: suite / c: d (a port)")
+        return done.returncode, done.stdout.splitlines()[-1]
+
+    equal(result("ok 1 - a\nnot ok 2 - b\n1..2\n"), (0, "1 passed, 0 failed, 1 skipped"))
+    equal(result("not ok 1 - a\nok 2 - b\n1..2\n"), (1, "1 passed, 1 failed, 0 skipped"))
+    equal(result("ok 1 - a\nnot ok 2 - b\n# SUMMARY: ThreadSanitizer: data race\n1..2\n"),
+          (1, "1 passed, 1 failed, 1 skipped"))
+
+
+@pytest.mark.parametrize("text", ["suite / a: b\n", "".join(f"suite / a: {n} -- a race\n" for n in range(11))],
+                         ids=["no reason", "too long"])
+def test_bad_list_of_unstable_tests(tmp_path, text):
+    (tmp_path / "unstable.txt").write_text(text)
+    done = report("--unstable", tmp_path / "unstable.txt", "--passed", "a build")
+    equal(done.returncode, 1)
+    contains(done.stderr, "TEST -- REASON")
+
+
+def test_sanitizer_reports_of_other_processes(tmp_path):
+    (tmp_path / "reports").write_text("snapshotctl: SUMMARY: AddressSanitizer: SEGV\n")
+    done = report("--sanitizer-reports", tmp_path / "reports", "--passed", "a build")
+    equal((done.returncode, done.stdout.splitlines()[-2:]),
+          (1, ["  snapshotctl: SUMMARY: AddressSanitizer: SEGV", "1 passed, 1 failed, 0 skipped"]))
+
+
+def test_times(tmp_path):
+    stderr = subprocess.run([SOURCE / "tools/timed", "sh", "-c", "printf text >&2"], capture_output=True, text=True,
+                            check=True).stderr
+    log = write_log(tmp_path / "log.json", [
+        entry("OK", name="p:root+core / slow", duration=40.2, stderr=re.sub(r"[\d.]+", "6.000", stderr)),
+        entry("OK", name="p:root / quick", duration=2, stderr="processor time: 0.600 + 0.400\n")])
+    equal([line.split() for line in report(f"gcc={log}").stdout.splitlines()[1:3]],
+          [["42", "s", "13", "s", "gcc", "root"], ["40", "s", "12", "s", "slow"]])
 
 
 def test_reasons(tmp_path):
