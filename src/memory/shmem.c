@@ -15,11 +15,10 @@
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
+#include "basic/page.h"
 #include "basic/text.h"
 #include "memory/select.h"
 #include "proc/pagemap.h"
-
-enum { PAGE = 4096 };
 
 /* Reads an object once, from its start to its end. */
 struct shmem_cursor {

@@ -11,10 +11,11 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/interrupt.h"
+#include "basic/page.h"
 #include "proc/pagemap-scan.h"
 #include "proc/process.h"
 
-enum { PAGE = 4096, REGIONS = 256, ENTRIES = 8192, SCAN_PAGES = 1 << 18 };
+enum { REGIONS = 256, ENTRIES = 8192, SCAN_PAGES = 1 << 18 };
 
 static int runs_add(struct page_runs *runs, uint64_t start, uint64_t end)
 {

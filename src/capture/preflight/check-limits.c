@@ -14,6 +14,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/page.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 #include "proc/credentials.h"
@@ -28,7 +29,6 @@ enum {
     MAPPINGS_NEEDED = 16,
     BYTES_NEEDED = 2 << 20,
     BYTES_PER_PAGE = 16, /* for the largest private mapping: a list of its pages */
-    PAGE = 4096,
 };
 
 static bool limit_read(pid_t pid, int resource, uint64_t *ret_limit)

@@ -10,6 +10,7 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/page.h"
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
 #include "criu/images/inherited-memory.h"
@@ -20,7 +21,7 @@
 #include "criu/inside/reserve.h"
 #include "criu/inside/subreapers.h"
 
-enum { PAGE = 4096, MODE_32_BIT = 2 };
+enum { MODE_32_BIT = 2 };
 
 static const uint64_t memory_end = UINT64_C(1) << 47;
 

@@ -13,10 +13,9 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/page.h"
 #include "criu/images/message.h"
 #include "protocol/forked-pages.h"
-
-enum { PAGE = 4096 };
 
 /* No process has higher addresses, so sums of a few sizes don't overflow. */
 static const uint64_t address_limit = UINT64_C(1) << 57;

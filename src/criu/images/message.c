@@ -10,8 +10,9 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/page.h"
 
-enum { HEAD_BYTES = 16 << 10, PAGE = 4096 };
+enum { HEAD_BYTES = 16 << 10 };
 
 static bool take_number(struct image *image, uint32_t *ret)
 {

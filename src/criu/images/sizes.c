@@ -11,12 +11,11 @@
 #include "basic/array.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/page.h"
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
 #include "criu/images/message.h"
 #include "criu/images/remapped.h"
-
-enum { PAGE = 4096 };
 
 struct resized_file {
     uint32_t id; /* in files.img */

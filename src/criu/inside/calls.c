@@ -6,11 +6,10 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "basic/page.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/records.h"
 #include "criu/inside/tracee.h"
-
-enum { PAGE = 4096 };
 
 static struct records calls;
 

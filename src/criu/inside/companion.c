@@ -17,11 +17,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/threads.h"
 #include "criu/inside/undo-log.h"
 
 enum {
-    PAGE = 4096,
     FLAGS = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND | CLONE_THREAD | CLONE_SYSVSEM |
             CLONE_PTRACE | CLONE_PARENT_SETTID | CLONE_CHILD_CLEARTID,
     THREAD_ID = 2 * PAGE - sizeof(uint64_t), /* offset of a word that is not 0 while it runs */

@@ -18,6 +18,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/companion.h"
 #include "criu/inside/losses.h"
 #include "criu/inside/protection.h"
@@ -46,7 +47,6 @@ enum {
     RESTRICT_SELF = 446,
     LAYERS_MAXIMUM = 16,   /* nested Landlock domains that a thread can have */
     GET_DISPATCH = 0x4211, /* PTRACE_GET_SYSCALL_USER_DISPATCH_CONFIG */
-    PAGE = 4096,
 };
 
 /* Results of read_thread_limits(): one for each enum confinement, then these. */

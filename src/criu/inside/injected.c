@@ -11,9 +11,8 @@
 #include <sys/ptrace.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/inside.h"
-
-enum { PAGE = 4096 };
 
 /* Lines of /proc/<pid>/maps: "55d0c000-55d0e000 r-xp 00002000 08:01 1234   /bin/cat". */
 static bool is_private_mapping(FILE *maps, uint64_t address)

@@ -12,6 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/descriptors.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/plugins.h"
@@ -19,8 +20,6 @@
 #include "proc/pagemap-scan.h"
 #include "proc/shmem-device.h"
 #include "protocol/bulk-memory.h"
-
-enum { PAGE = 4096 };
 
 static struct {
     int images; /* -1: CRIU saves no processes */

@@ -14,6 +14,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/descriptors.h"
 #include "criu/inside/inside.h"
 #include "criu/inside/records.h"
@@ -27,7 +28,6 @@ enum {
     CALL_MSEAL = 462,
     KEY_COUNT = 16,     /* key 0 is that of all other memory */
     PKRU_COMPONENT = 9, /* of the XSAVE area */
-    PAGE = 4096,
 };
 
 static struct {

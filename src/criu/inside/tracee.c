@@ -14,13 +14,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/undo-log.h"
 
 enum {
-    CODE_64 = 0x33,      /* segment selector of 64-bit code */
-    SYSCALL_STOP = 0x80, /* bit that PTRACE_O_TRACESYSGOOD adds to SIGTRAP */
-    STOPS_MAXIMUM = 64,  /* other stops that are passed while waiting for one */
-    PAGE = 4096,
+    CODE_64 = 0x33,             /* segment selector of 64-bit code */
+    SYSCALL_STOP = 0x80,        /* bit that PTRACE_O_TRACESYSGOOD adds to SIGTRAP */
+    STOPS_MAXIMUM = 64,         /* other stops that are passed while waiting for one */
     SEARCHED_MAXIMUM = 1 << 24, /* bytes of one mapping that are searched */
 };
 

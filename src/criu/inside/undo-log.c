@@ -16,9 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "basic/page.h"
 #include "criu/inside/inside.h"
 
-enum { GUARD_SECONDS = 30, PAGE = 4096, SEQUENCE_OFFSET = 8 /* of rseq_cs in struct rseq */ };
+enum { GUARD_SECONDS = 30, SEQUENCE_OFFSET = 8 /* of rseq_cs in struct rseq */ };
 
 static struct undo_log *undo_log; /* NULL: there is no guard */
 
