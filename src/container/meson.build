@@ -1,5 +1,5 @@
 container_lib = static_library('container',
-  'container.c', 'cri.c', 'find.c', 'gate.c', 'oci-spec.c', 'own.c', 'query-inside.c', 'record.c', 'record-process.c', 'restored.c',
+  'container.c', 'cri.c', 'find.c', 'gate.c', 'own.c', 'query-inside.c', 'record.c', 'record-process.c', 'restored.c',
   'runtime-state.c', 'setup.c', 'stop-threads.c', 'view.c',
   include_directories: source_dir,
   dependencies: [basic, proc, http, rootfs, cri_messages, jansson])

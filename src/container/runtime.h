@@ -51,7 +51,7 @@ struct container {
     uint64_t start_time;  /* start time of that process in clock ticks since boot */
     json_t *labels;       /* object of strings */
     json_t *annotations;  /* object of strings */
-    json_t *spec;         /* OCI runtime spec; oci_spec_read() reads it */
+    json_t *spec;         /* OCI runtime spec, not checked */
     char **pod_addresses; /* terminated by NULL; empty if the pod uses the network of the machine */
     bool removed_at_end;  /* its engine removes it when it ends (`--rm`) */
     bool restarted_at_end; /* its engine starts it again when it ends (`--restart`) */

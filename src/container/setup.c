@@ -65,11 +65,9 @@ static bool read_pid_file(int root, const char *path, const struct first_process
 static void read_bundle(int root, const char *path, struct container_setup *setup)
 {
     CLEANUP(close_fd) int bundle = file_open_in_root(root, path, O_RDONLY | O_DIRECTORY, 0);
-    json_t *document = NULL;
 
-    if (bundle >= 0 && runtime_record_read(bundle, "config.json", "The spec", &document, NULL) == 0)
-        (void)oci_spec_read(document, &setup->spec, NULL);
-    json_decref(document);
+    if (bundle >= 0)
+        (void)runtime_record_read(bundle, "config.json", "The spec", &setup->spec, NULL);
 }
 
 /* A shim works in the bundle of its first container. Those of the others in its pod are beside
@@ -121,7 +119,7 @@ void container_setup_read(pid_t first, struct container_setup *ret)
     struct first_process known;
     pid_t pid = 0;
 
-    *ret = (struct container_setup){.spec = OCI_SPEC_INIT};
+    *ret = (struct container_setup){.spec = NULL};
     if (process_read(first, &process, NULL) < 0 || container_find_starter(first, &pid, NULL) < 0 ||
         pid == 0 || process_open(pid, &directory, NULL) < 0 ||
         process_read_at(directory, &starter, NULL) < 0 || starter.pid_depth == 0)
@@ -136,14 +134,17 @@ void container_setup_read(pid_t first, struct container_setup *ret)
 
 void container_setup_done(struct container_setup *setup)
 {
-    oci_spec_done(&setup->spec);
+    json_decref(setup->spec);
+    setup->spec = NULL;
 }
 
 /* Compares file systems, because a destination may contain symbolic links. */
-static bool is_in_spec(const struct oci_spec *spec, int root, const struct mount *mount)
+static bool is_in_spec(const json_t *mounts, int root, const struct mount *mount)
 {
-    for (size_t i = 0; i < spec->mount_count; i++) {
-        CLEANUP(close_fd) int fd = file_open_in_root(root, spec->mounts[i].destination, O_PATH, 0);
+    for (size_t i = 0; i < json_array_size(mounts); i++) {
+        const char *destination = record_text(json_array_get(mounts, i), "destination");
+        CLEANUP(close_fd)
+        int fd = destination ? file_open_in_root(root, destination, O_PATH, 0) : -1;
         struct stat st;
 
         if (fd >= 0 && fstat(fd, &st) == 0 && st.st_dev == mount->device)
@@ -156,8 +157,9 @@ bool container_setup_has_tmpfs(const struct container_setup *setup,
                                const struct container_view *view, const struct mount *mount)
 {
     CLEANUP(close_fd) int directory = container_open_directory(view, mount->point);
+    const json_t *mounts = json_object_get(setup->spec, "mounts");
 
-    return setup->spec.document && directory >= 0 &&
+    return json_is_array(mounts) && directory >= 0 &&
            period_has_all_changes(&setup->period, directory, ".") &&
-           !is_in_spec(&setup->spec, view->root, mount);
+           !is_in_spec(mounts, view->root, mount);
 }

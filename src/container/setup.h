@@ -10,16 +10,16 @@
  */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "container/oci-spec.h"
 #include "container/view.h"
 #include "rootfs/period.h"
 
 struct container_setup {
     struct period period; /* empty if it is unknown; then everything counts as the workload's */
-    struct oci_spec spec; /* without a document if it is unknown */
+    json_t *spec;         /* OCI runtime spec; NULL if it is unknown */
 };
 
 /* Reads the setup of the container whose first process is `first`, as far as the process that has

@@ -16,7 +16,6 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
-#include "container/oci-spec.h"
 #include "container/runtime.h"
 
 DEFINE_CLEANUP(free_runtime, struct runtime *, runtime_free)
@@ -39,29 +38,6 @@ static int print_error(struct error *error)
     return 1;
 }
 
-static json_t *describe_spec(json_t *document)
-{
-    CLEANUP(oci_spec_done) struct oci_spec spec = OCI_SPEC_INIT;
-    struct error error = ERROR_INIT;
-    const struct oci_namespace *pid;
-    json_t *summary;
-
-    if (!document)
-        return json_null();
-    if (oci_spec_read(document, &spec, &error) < 0) {
-        summary = json_pack("{s:s, s:s}", "code", error.code, "error", error.message);
-        error_done(&error);
-        return summary;
-    }
-    pid = oci_spec_namespace(&spec, "pid");
-    return json_pack("{s:s?, s:s, s:b, s:I, s:I, s:b, s:s?, s:s?, s:s?, s:b}", "hostname",
-                     spec.hostname, "root", spec.root_path, "readonly", spec.root_readonly,
-                     "mounts", (json_int_t)spec.mount_count, "namespaces",
-                     (json_int_t)spec.namespace_count, "own_pids", pid && !pid->path, "cgroup",
-                     spec.cgroups_path, "directory", spec.directory, "PATH",
-                     oci_spec_variable(&spec, "PATH"), "seccomp", spec.seccomp);
-}
-
 static json_t *describe(const struct container *container)
 {
     json_t *addresses = json_array();
@@ -77,7 +53,7 @@ static json_t *describe(const struct container *container)
         "bundle", container->bundle, "state", container_state_name(container->state), "pid",
         (int)container->pid, "start_time", (json_int_t)container->start_time, "labels",
         container->labels, "annotations", container->annotations, "addresses", addresses, "spec",
-        describe_spec(container->spec));
+        container->spec ? json_incref(container->spec) : json_null());
 }
 
 static int print_found(int result, struct container *container, struct error *error)

@@ -351,7 +351,7 @@ def test_unusable_information(bed):
         bed.crio.info = {"pid": 0, "runtimeSpec": spec()}
         equal(finder.ask("find " + ID)["code"], "container-not-running")
         bed.crio.info = {"pid": bed.pid, "runtimeSpec": spec(mounts=[{"destination": 7}])}
-        equal(finder.ask("find " + ID)["spec"]["code"], "oci-spec")
+        equal(finder.ask("find " + ID)["spec"]["mounts"], [{"destination": 7}])
 
 
 def test_unusable_names(bed):

@@ -21,7 +21,7 @@ from bed import runtime_folder
 from finder import Finder, find_once
 from protobuf import decode, encode, encode_map, frame
 
-from harness import Skip, contains, equal, program, read, wait_until
+from harness import Skip, contains, equal, expect, program, read, wait_until
 
 TOOL = program("tests/container/find-container")
 NODE, OWN = 2, 1  # namespace modes: that of the machine, one for the container
@@ -229,10 +229,10 @@ def check_pod(bed, kind):
         equal({key: found.get(key) for key in wanted}, wanted, str(found))
         contains(found["digest"], "sha256:")
         wait_for_program(found["pid"])
-        equal(found["spec"]["directory"], "/")
-        equal(found["spec"]["PATH"], "/bin")
-        equal(found["spec"]["own_pids"], True)
-        contains(found["spec"]["cgroup"], container)
+        equal(found["spec"]["process"]["cwd"], "/")
+        expect("PATH=/bin" in found["spec"]["process"]["env"], "the PATH of the image")
+        expect({"type": "pid"} in found["spec"]["linux"]["namespaces"], "a pid namespace of its own")
+        contains(found["spec"]["linux"]["cgroupsPath"], container)
         equal(finder.ask("find " + container[:16])["id"], container)
         equal(finder.ask("find main")["id"], container)
         equal(finder.ask(f"find space/one-{kind}/main")["id"], container)

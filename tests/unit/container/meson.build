@@ -14,7 +14,7 @@ test('container-large-files',
     dependencies: [container_fixture, snapshot]),
   suite: ['unit', 'thread'], timeout: 300)
 
-foreach name : ['gate', 'oci-spec', 'record', 'printable', 'view']
+foreach name : ['gate', 'record', 'printable', 'view']
   test(name,
     executable('test-' + name, 'test-' + name + '.c',
       dependencies: [basic, http, container, jansson, cmocka]),
