@@ -33,16 +33,6 @@ static int64_t to_nanoseconds(const struct timespec *time)
     return time->tv_sec * SECOND + time->tv_nsec;
 }
 
-static int64_t find_start_date(const struct process *process)
-{
-    struct timespec date, uptime;
-
-    (void)clock_gettime(CLOCK_REALTIME, &date);
-    (void)clock_gettime(CLOCK_BOOTTIME, &uptime);
-    return to_nanoseconds(&date) - to_nanoseconds(&uptime) +
-           (int64_t)process->start_time * (SECOND / sysconf(_SC_CLK_TCK));
-}
-
 /* Sets the period if the file names the process. It may be that of another container. */
 static bool read_pid_file(int root, const char *path, const struct first_process *first,
                           struct period *ret)
@@ -125,7 +115,7 @@ void container_setup_read(pid_t first, struct container_setup *ret)
         process_read_at(directory, &starter, NULL) < 0 || starter.pid_depth == 0)
         return;
     known = (struct first_process){.pid = process.level_pids[starter.pid_depth - 1],
-                                   .start = find_start_date(&process)};
+                                   .start = process_start_date(process.start_time)};
     if (text_starts_with(starter.comm, "containerd-shim"))
         read_setup_of_shim(directory, &known, ret);
     else if (text_equal(starter.comm, "conmon"))

@@ -119,17 +119,6 @@ static void search_directory(struct written_search *search, int fd, const char *
     }
 }
 
-/* The date of a process's start, which the kernel counts from the start of the machine. */
-static int64_t process_start_date(const struct process *process)
-{
-    struct timespec now, since_boot;
-
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    (void)clock_gettime(CLOCK_BOOTTIME, &since_boot);
-    return milliseconds_of(&now) - milliseconds_of(&since_boot) +
-           (int64_t)process->start_time * 1000 / sysconf(_SC_CLK_TCK) - FILE_TIME_MSEC;
-}
-
 static void search_current_directories(struct written_search *search,
                                        const struct process_tree *tree)
 {
@@ -160,11 +149,12 @@ static void search_current_directories(struct written_search *search,
 json_t *written_files_read(const struct process_tree *tree, const struct criu_file *opened,
                            size_t opened_count)
 {
-    struct written_search search = {.opened = opened,
-                                    .opened_count = opened_count,
-                                    .start = process_start_date(&tree->processes[0]),
-                                    .deadline = clock_now_usec() + SEARCH_USEC,
-                                    .list = json_array()};
+    struct written_search search = {
+        .opened = opened,
+        .opened_count = opened_count,
+        .start = process_start_date(tree->processes[0].start_time) / 1000000 - FILE_TIME_MSEC,
+        .deadline = clock_now_usec() + SEARCH_USEC,
+        .list = json_array()};
 
     search_current_directories(&search, tree);
     return search.list;

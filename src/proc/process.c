@@ -6,6 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
+#include <unistd.h>
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
@@ -397,4 +399,15 @@ int process_list(pid_t **ret_pids, size_t *ret_count, struct error *error)
     if (r < 0)
         return error_set(error, "process-unreadable", r, "Can't list the processes in /proc");
     return 0;
+}
+
+int64_t process_start_date(uint64_t start_time)
+{
+    const int64_t second = 1000000000;
+    struct timespec date, uptime;
+
+    (void)clock_gettime(CLOCK_REALTIME, &date);
+    (void)clock_gettime(CLOCK_BOOTTIME, &uptime);
+    return (date.tv_sec - uptime.tv_sec) * second + date.tv_nsec - uptime.tv_nsec +
+           (int64_t)start_time * (second / sysconf(_SC_CLK_TCK));
 }

@@ -69,6 +69,9 @@ bool process_alive_since(pid_t pid, uint64_t start);
 /* Returns the start time of a running process, or 0 if it does not exist or is a zombie. */
 uint64_t process_start_time(pid_t pid);
 
+/* Converts a start time to nanoseconds since 1970. */
+int64_t process_start_date(uint64_t start_time);
+
 enum { ENVIRONMENT_MAXIMUM = 8 << 20 }; /* of a process, in bytes */
 
 /* Finds a variable in the contents of /proc/PID/environ, which end with a zero byte. Returns its

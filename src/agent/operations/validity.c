@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "agent/operations/operation.h"
@@ -19,19 +18,10 @@
 #include "protocol/vocabulary.h"
 #include "snapshot/snapshot.h"
 
-static int64_t read_clock_usec(clockid_t clock)
-{
-    struct timespec now = {0};
-
-    (void)clock_gettime(clock, &now);
-    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
-}
-
 /* The end of the clock tick in which the container started, in microseconds since 1970. */
 static int64_t start_date_usec(const struct container *container)
 {
-    return read_clock_usec(CLOCK_REALTIME) - read_clock_usec(CLOCK_BOOTTIME) +
-           (int64_t)(container->start_time + 1) * (1000000 / sysconf(_SC_CLK_TCK));
+    return process_start_date(container->start_time + 1) / 1000;
 }
 
 static bool runs_restored_program(const struct container *container)
