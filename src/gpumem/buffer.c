@@ -62,9 +62,9 @@ static stasis_cu_result move_object_data(const struct device_buffer *buffer,
         if (first == end)
             first--;
         else
-            result = buffer->gpus->functions.copy_on_device(object->moved[first],
-                                                            object->pointer + first * ZEROS_PIECE,
-                                                            (end - first) * ZEROS_PIECE, NULL);
+            result = buffer->gpus->functions.copy_on_device_async(
+                object->moved[first], object->pointer + first * ZEROS_PIECE,
+                (end - first) * ZEROS_PIECE, NULL);
     }
     return result;
 }

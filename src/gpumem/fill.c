@@ -24,7 +24,7 @@ struct filling_thread {
 
 static int thread_open(struct device_fill *fill, struct filling_thread *thread, struct error *error)
 {
-    const struct gpu_functions *cuda = &fill->gpus->functions;
+    const struct driver_functions *cuda = &fill->gpus->functions;
     int r = pinned_make(fill->gpus, (size_t)BUFFERS * BUFFER, &thread->pinned, error);
 
     if (r < 0)
@@ -65,7 +65,7 @@ static int copy_extent(struct filling_thread *thread, const struct extent *exten
                        const struct device_location *location, struct error *error)
 {
     const struct device_fill *fill = thread->fill;
-    const struct gpu_functions *cuda = &fill->gpus->functions;
+    const struct driver_functions *cuda = &fill->gpus->functions;
     size_t slot = thread->next, gpu = location->gpu;
     char *buffer = thread->pinned.memory + slot * BUFFER;
     stasis_cu_result result = cuda->ctx_set_current(fill->gpus->list[gpu].context);

@@ -11,45 +11,6 @@
 #include "cuda/gpu.h"
 #include "gpumem/shared-objects.h"
 
-#define FIELD(a_field) offsetof(struct gpu_functions, a_field)
-
-static const struct {
-    const char *name;
-    size_t offset;
-} functions[] = {
-    {"cuDevicePrimaryCtxRetain", FIELD(primary_context_retain)},
-    {"cuCtxSetCurrent", FIELD(ctx_set_current)},
-    {"cuDeviceGetAttribute", FIELD(device_get_attribute)},
-    {"cuMemAlloc_v2", FIELD(mem_alloc)},
-    {"cuMemFree_v2", FIELD(mem_free)},
-    {"cuMemAddressReserve", FIELD(mem_address_reserve)},
-    {"cuMemCreate", FIELD(mem_create)},
-    {"cuMemRelease", FIELD(mem_release)},
-    {"cuMemMap", FIELD(mem_map)},
-    {"cuMemUnmap", FIELD(mem_unmap)},
-    {"cuMemSetAccess", FIELD(mem_set_access)},
-    {"cuMemExportToShareableHandle", FIELD(mem_export)},
-    {"cuMemImportFromShareableHandle", FIELD(mem_import)},
-    {"cuMemHostAlloc", FIELD(mem_host_alloc)},
-    {"cuMemFreeHost", FIELD(mem_host_free)},
-    {"cuMemHostRegister_v2", FIELD(mem_host_register)},
-    {"cuMemHostUnregister", FIELD(mem_host_unregister)},
-    {"cuMemcpyDtoHAsync_v2", FIELD(copy_to_host)},
-    {"cuMemcpyHtoDAsync_v2", FIELD(copy_to_device)},
-    {"cuMemcpyDtoDAsync_v2", FIELD(copy_on_device)},
-    {"cuMemsetD8Async", FIELD(set_bytes)},
-    {"cuStreamCreate", FIELD(stream_create)},
-    {"cuStreamGetCtx", FIELD(stream_get_context)},
-    {"cuStreamSynchronize", FIELD(stream_synchronize)},
-    {"cuEventCreate", FIELD(event_create)},
-    {"cuEventRecord", FIELD(event_record)},
-    {"cuEventSynchronize", FIELD(event_synchronize)},
-    {"cuEventQuery", FIELD(event_query)},
-    {"cuModuleLoadData", FIELD(module_load_data)},
-    {"cuModuleGetFunction", FIELD(module_get_function)},
-    {"cuLaunchKernel", FIELD(launch_kernel)},
-};
-
 int gpus_failed(const struct gpus *gpus, const char *function, stasis_cu_result result,
                 struct error *error)
 {
@@ -74,6 +35,7 @@ static void raise_descriptor_limit(void)
 int gpus_open(struct gpus *ret_gpus, struct error *error)
 {
     struct gpus gpus = {.count = 0};
+    const char *missing;
     int r;
 
     raise_descriptor_limit();
@@ -83,17 +45,14 @@ int gpus_open(struct gpus *ret_gpus, struct error *error)
     r = cuda_driver_open(&gpus.driver, error);
     if (r == 0)
         r = cuda_driver_initialize(&gpus.driver, error);
-    for (size_t i = 0; r == 0 && i < sizeof functions / sizeof functions[0]; i++) {
-        void *function = dlsym(gpus.driver.library, functions[i].name);
-
-        if (!function)
-            return error_set(error, "cuda-driver-too-old", ENOSYS, "The CUDA driver has no %s",
-                             functions[i].name);
-        memcpy((char *)&gpus.functions + functions[i].offset, &function, sizeof function);
-    }
-    if (r == 0)
-        *ret_gpus = gpus;
-    return r;
+    if (r < 0)
+        return r;
+    missing = driver_functions_find(gpus.driver.library, dlsym, NEEDED_BY_WORKER, &gpus.functions);
+    if (missing)
+        return error_set(error, "cuda-driver-too-old", ENOSYS, "The CUDA driver has no %s",
+                         missing);
+    *ret_gpus = gpus;
+    return 0;
 }
 
 static int find_device(const struct gpus *gpus, const struct stasis_cu_uuid *uuid,

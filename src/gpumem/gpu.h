@@ -6,42 +6,8 @@
 #include "basic/cleanup.h"
 #include "copy/engine.h"
 #include "cuda/driver.h"
-#include "cuda/memory-abi.h"
+#include "gpumem/driver-functions.h"
 #include "gpumem/vault.h"
-
-struct gpu_functions {
-    stasis_cu_primary_context_retain *primary_context_retain;
-    stasis_cu_ctx_set_current *ctx_set_current;
-    stasis_cu_device_get_attribute *device_get_attribute;
-    stasis_cu_mem_alloc *mem_alloc;
-    stasis_cu_mem_free *mem_free;
-    stasis_cu_mem_address_reserve *mem_address_reserve;
-    stasis_cu_mem_create *mem_create;
-    stasis_cu_mem_release *mem_release;
-    stasis_cu_mem_map *mem_map;
-    stasis_cu_mem_unmap *mem_unmap;
-    stasis_cu_mem_set_access *mem_set_access;
-    stasis_cu_mem_export *mem_export;
-    stasis_cu_mem_import *mem_import;
-    stasis_cu_mem_host_alloc *mem_host_alloc;
-    stasis_cu_mem_host_free *mem_host_free;
-    stasis_cu_mem_host_register *mem_host_register;
-    stasis_cu_mem_host_unregister *mem_host_unregister;
-    stasis_cu_copy_to_host *copy_to_host;
-    stasis_cu_copy_to_device *copy_to_device;
-    stasis_cu_copy_async *copy_on_device;
-    stasis_cu_set_bytes *set_bytes;
-    stasis_cu_stream_create *stream_create;
-    stasis_cu_stream_get_context *stream_get_context;
-    stasis_cu_stream_synchronize *stream_synchronize;
-    stasis_cu_event_create *event_create;
-    stasis_cu_event_record *event_record;
-    stasis_cu_event_synchronize *event_synchronize;
-    stasis_cu_event_query *event_query;
-    stasis_cu_module_load_data *module_load_data;
-    stasis_cu_module_get_function *module_get_function;
-    stasis_cu_launch_kernel *launch_kernel;
-};
 
 struct gpu {
     struct stasis_cu_uuid uuid;
@@ -51,7 +17,7 @@ struct gpu {
 
 struct gpus {
     struct cuda_driver driver;
-    struct gpu_functions functions;
+    struct driver_functions functions;
     struct gpu list[VAULT_GPUS];
     size_t count;
 };

@@ -61,7 +61,7 @@ struct device_load {
 static int make_object(const struct device_load *load, struct loaded_object *object,
                        struct error *error)
 {
-    const struct gpu_functions *cuda = &load->gpus.functions;
+    const struct driver_functions *cuda = &load->gpus.functions;
     stasis_cu_device device = load->gpus.list[object->gpu].device;
     struct stasis_cu_allocation_properties properties = {
         .type = STASIS_CU_MEM_ALLOCATION_TYPE_PINNED,

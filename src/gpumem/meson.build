@@ -1,5 +1,5 @@
 # Preloaded into workloads: nothing but the C library, and no sanitizers.
-gpumem_preload_sources = files('vault.c',
+gpumem_preload_sources = files('driver-functions.c', 'vault.c',
   'preload/allocate.c', 'preload/attributes.c', 'preload/captures.c', 'preload/contexts.c',
   'preload/copies.c', 'preload/descriptors.c',
   'preload/driver.c', 'preload/enter.S', 'preload/functions.c', 'preload/gate.c', 'preload/groups.c',
@@ -21,7 +21,8 @@ gpumem_preload = shared_module('stasis-gpumem', gpumem_preload_sources,
   install: true, install_dir: libexecdir)
 endif
 
-gpumem_lib = static_library('gpumem', 'buffer.c', 'client.c', 'direct.c', 'fill.c', 'gpu.c', 'load.c',
+gpumem_lib = static_library('gpumem', 'buffer.c', 'client.c', 'direct.c', 'driver-functions.c',
+  'fill.c', 'gpu.c', 'load.c',
   'objects.c', 'pieces.c', 'resend.c', 'save.c', 'shared-objects.c', 'storage.c', 'storage-copy.c',
   'storage-files.c', 'unmovable.c', 'vault.c', 'zeros.c',
   include_directories: source_dir, dependencies: [basic, proc, copy, snapshot, cuda, jansson])

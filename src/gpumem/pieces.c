@@ -67,7 +67,7 @@ static void count_read_request(struct device_pieces *pieces, const struct copy_r
 static int open_reader(void *endpoint, unsigned thread, void **ret_context, struct error *error)
 {
     struct device_pieces *pieces = endpoint;
-    const struct gpu_functions *cuda = &pieces->gpus->functions;
+    const struct driver_functions *cuda = &pieces->gpus->functions;
     struct device_reader *reader = allocate(sizeof *reader);
     stasis_cu_result result = STASIS_CU_SUCCESS;
 
@@ -101,7 +101,7 @@ static int fail_request(const struct device_reader *reader, struct copy_request 
 static int read_device(void *context, struct copy_request *request)
 {
     struct device_reader *reader = context;
-    const struct gpu_functions *cuda = &reader->pieces->gpus->functions;
+    const struct driver_functions *cuda = &reader->pieces->gpus->functions;
     const struct device_piece *piece = &reader->pieces->list[request->object];
     size_t slot = (reader->first + reader->count) % PENDING_MAXIMUM;
     stasis_cu_event *event = &reader->events[piece->gpu][slot];
@@ -127,7 +127,7 @@ static int read_device(void *context, struct copy_request *request)
 static int complete_read(void *context, struct copy_request **ret_request, bool wait)
 {
     struct device_reader *reader = context;
-    const struct gpu_functions *cuda = &reader->pieces->gpus->functions;
+    const struct driver_functions *cuda = &reader->pieces->gpus->functions;
     struct copy_request *request = reader->pending[reader->first];
     stasis_cu_event event;
     stasis_cu_result result;

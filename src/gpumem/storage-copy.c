@@ -243,7 +243,7 @@ int mappings_load(struct mapping_gpus *gpus, const struct stasis_cu_checkpoint_s
 static int copy_mapping(const struct gpus *gpus, const struct stasis_cu_checkpoint_mapping *mapping,
                         const struct kept_mapping *kept, bool out, struct error *error)
 {
-    const struct gpu_functions *cuda = &gpus->functions;
+    const struct driver_functions *cuda = &gpus->functions;
     stasis_cu_result result = cuda->ctx_set_current(gpus->list[kept->gpu].context);
 
     if (result == STASIS_CU_SUCCESS)

@@ -98,7 +98,7 @@ static void load_compiler_beside_driver(void)
 int zeros_open(const struct gpus *gpus, size_t gpu, struct zeros_finder *finder,
                struct error *error)
 {
-    const struct gpu_functions *cuda = &gpus->functions;
+    const struct driver_functions *cuda = &gpus->functions;
     stasis_cu_result result = cuda->ctx_set_current(gpus->list[gpu].context);
     stasis_cu_function function;
     stasis_cu_module module;
@@ -122,7 +122,7 @@ int zeros_open(const struct gpus *gpus, size_t gpu, struct zeros_finder *finder,
 int zeros_begin(const struct zeros_finder *finder, stasis_cu_pointer memory, uint64_t size,
                 uint32_t *marks, struct error *error)
 {
-    const struct gpu_functions *cuda = &finder->gpus->functions;
+    const struct driver_functions *cuda = &finder->gpus->functions;
     /* Pinned memory has the same address on host and GPU. */
     stasis_cu_pointer marks_pointer = (uintptr_t)marks;
     uint64_t vectors = ZEROS_PIECE / VECTOR;

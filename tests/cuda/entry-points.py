@@ -64,10 +64,14 @@ def types_with_handles(header):
     return found
 
 
+def rows():
+    """(name of a function, its member, its type)"""
+    table = (SOURCE / "src/gpumem/driver-functions.def").read_text()
+    return re.findall(r"^FUNCTION\((\w+), (\w+),\s+(\w+),", table, re.MULTILINE)
+
+
 def members():
-    """Of struct driver: the name of the function in each."""
-    table = (SOURCE / "src/gpumem/preload/driver.c").read_text()
-    return {member: name for name, member in re.findall(r'\{"(\w+)",\s*offsetof\(struct driver, (\w+)\)', table)}
+    return {member: name for name, member, _ in rows()}
 
 
 def replaced():
@@ -93,9 +97,6 @@ def test_names_and_parameters_are_those_of_the_header(header):
     functions, names = functions_of(header), members()
     ours = "".join((SOURCE / f"src/cuda/{name}-abi.h").read_text() for name in ("driver", "memory"))
     parameters = dict(re.findall(r"typedef stasis_cu_result\s+(\w+)\(([^;]*)\);", ours))
-    structure = (SOURCE / "src/gpumem/preload/driver.h").read_text()
-    counts = {names[member]: count_parameters(parameters[kind])
-              for kind, declared in re.findall(r"(stasis_cu_\w+) (\*[^;]*);", structure)
-              for member in re.findall(r"\w+", declared)}
+    counts = {name: count_parameters(parameters[f"stasis_cu_{kind}"]) for name, _, kind in rows()}
     assert set(counts) == set(names.values())
     assert counts == {name: count_parameters(functions[name]) for name in counts}

@@ -18,16 +18,16 @@
 static stasis_cu_get_proc_address get_proc_address_v2;
 static stasis_cu_get_proc_address_v1 get_proc_address;
 
-#define REPLACE(a_member, a_function)                                      \
-    {                                                                      \
-        offsetof(struct driver, a_member), (void *)(uintptr_t)(a_function) \
+#define REPLACE(a_member, a_function)                                                \
+    {                                                                                \
+        offsetof(struct driver_functions, a_member), (void *)(uintptr_t)(a_function) \
     }
 
 /* The driver's functions that are replaced. They are recognised by their addresses: for a name like
  * "cuMemAlloc", cuGetProcAddress returns the version that the program was written for, and versions
  * differ in their parameters. */
 static const struct {
-    size_t driver; /* offset in struct driver */
+    size_t driver; /* offset in struct driver_functions */
     void *function;
 } replacements[] = {
     REPLACE(get_proc_address, get_proc_address),
