@@ -19,7 +19,7 @@
 #include "basic/text.h"
 #include "capture/steps.h"
 #include "criu/images/open-descriptors.h"
-#include "criu/inside/fifos.h"
+#include "criu/inside/quirks/fifos.h"
 #include "criu/sockets/image.h"
 #include "extra/socket-options.h"
 #include "proc/terminal-queue.h"

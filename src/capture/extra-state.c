@@ -15,7 +15,7 @@
 #include "criu/images/memory.h"
 #include "criu/images/sessions.h"
 #include "criu/images/terminals.h"
-#include "criu/inside/losses.h"
+#include "criu/inside/core/losses.h"
 #include "extra/attributes.h"
 #include "extra/remap.h"
 #include "extra/shared-memory.h"

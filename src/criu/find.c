@@ -72,8 +72,8 @@ static void remember_trial(const char *key, unsigned version)
     json_decref(trials);
 }
 
-/* During its trial CRIU also probes the kernel and caches the result (criu/inside/kernel-cache.h).
- * In a container it can't do either. */
+/* During its trial CRIU also probes the kernel and caches the result
+ * (criu/inside/core/kernel-cache.h). In a container it can't do either. */
 static char *kernel_cache_path(const char *criu)
 {
     CLEANUP(free_ptr) char *boot = NULL;

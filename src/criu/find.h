@@ -13,8 +13,8 @@ struct criu_installation {
     char *path;
     unsigned version; /* major * 10000 + minor * 100 + patch */
     bool private_copy;
-    /* Descriptor of CRIU's cache of kernel features (criu/inside/kernel-cache.h), for a CRIU that
-     * works where the file is out of sight; 0: none. */
+    /* Descriptor of CRIU's cache of kernel features (criu/inside/core/kernel-cache.h), for a CRIU
+     * that works where the file is out of sight; 0: none. */
     int kernel_cache;
 };
 

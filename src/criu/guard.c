@@ -15,7 +15,7 @@
 #include "basic/child.h"
 #include "basic/cleanup.h"
 #include "basic/mount.h"
-#include "criu/inside/undo-log.h"
+#include "criu/inside/guard/undo-log.h"
 #include "criu/repair.h"
 
 enum { START_SECONDS = 60 };

@@ -6,7 +6,7 @@
  * The guard traces CRIU with PTRACE_O_TRACEEXIT. So even a killed CRIU stops once more before it
  * ends. Until then it traces the processes, and all of their threads that it has stopped stand
  * still. The guard has time to prepare. Then it lets CRIU end, and undoes what is in the undo log
- * (criu/inside/undo-log.h).
+ * (criu/inside/guard/undo-log.h).
  *
  * A second guard traces the first one in the same way. If that is killed, alone or with CRIU, the
  * second one takes its place, and finishes a repair that it has begun.

@@ -24,7 +24,7 @@
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "criu/guard.h"
-#include "criu/inside/inside.h"
+#include "criu/inside/core/inside.h"
 #include "protocol/broker.h"
 
 /* SAFE_FD is above every fixed number, so that moving descriptors to their numbers never overwrites

@@ -35,7 +35,7 @@ struct criu_location {
     pid_t pid;      /* 0: in the namespaces of this process */
     unsigned kinds; /* the namespaces to enter: bits of enum namespace_kind */
     /* The mount namespace has no CRIU: it is loaded here, and enters that namespace later
-     * (criu/inside/inside.c). */
+     * (criu/inside/core/inside.c). */
     bool foreign;
     /* Optional. CRIU's parent calls it when CRIU has failed or was killed, even if the caller is
      * gone. It gets the directory of the images and `root`, the root directory of the processes. */
@@ -50,9 +50,11 @@ struct criu_launch {
     const char *inside;           /* path of criu-inside.so, which is preloaded; NULL: none */
     const char *plugin_directory; /* NULL: CRIU runs without plugins */
     const char *cuda_processes; /* a capture: ids of processes with CUDA state, "12,15"; or NULL */
-    const char *rights; /* credentials for access to files (criu/inside/rights.h); NULL: root */
+    const char
+        *rights; /* credentials for access to files (criu/inside/confine/rights.h); NULL: root */
     int images_directory;
-    int bulk_directory;  /* for images with plain contents (criu/inside/bulk.h); 0: the one above */
+    int bulk_directory;  /* for images with plain contents (criu/inside/core/bulk.h); 0: the one
+                            above */
     int work_directory;  /* logs and statistics */
     int kernel_cache;    /* cache of kernel features (criu/find.h); 0: CRIU finds it by itself */
     int plugin_socket;   /* -1: none */

@@ -22,8 +22,8 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/file.h"
-#include "criu/inside/tracee.h"
-#include "criu/inside/undo-log.h"
+#include "criu/inside/core/tracee.h"
+#include "criu/inside/guard/undo-log.h"
 #include "proc/firewall.h"
 
 enum {

@@ -18,7 +18,7 @@
 #include "basic/text.h"
 #include "criu-rpc.pb-c.h"
 #include "criu/guard.h"
-#include "criu/inside/undo-log.h"
+#include "criu/inside/guard/undo-log.h"
 #include "criu/launch.h"
 #include "criu/log.h"
 #include "proc/thread-id.h"

@@ -92,7 +92,7 @@ static int trial_request(const char *path, int directory, pid_t subject, unsigne
     int r;
 
     /* With this library CRIU also fills the cache of kernel features that later ones use
-     * (criu/inside/kernel-cache.h). */
+     * (criu/inside/core/kernel-cache.h). */
     if (installation_find(PART_CRIU_INSIDE, &inside, NULL) == 0)
         launch.inside = inside;
     r = criu_session_start(&launch, &(struct criu_location){0}, &session, error);

@@ -19,7 +19,8 @@ enum {
     SETS_TRIED = 16, /* for each mapping; unrelated processes may use the same addresses */
 };
 
-/* A restore needs address space for the mappings of all sets at once (criu/inside/fork-pool.h). */
+/* A restore needs address space for the mappings of all sets at once
+ * (criu/inside/memory/fork-pool.h). */
 static const uint64_t address_space_maximum = UINT64_C(1) << 45;
 
 struct shared_mapping {

@@ -38,8 +38,8 @@ int target_find_covers(struct target *target, struct error *error);
 
 /* Mounts a /proc for the pid namespace of a process, and hides or protects the same parts as in the
  * target. `first`: the id of the process on the host. `replaces`: removes the /proc that CRIU has
- * mounted for itself (criu/inside/inside.c). `settings`: leaves /proc/sys writable, because CRIU
- * still has to restore settings there; see target_protect_settings(). */
+ * mounted for itself (criu/inside/core/inside.c). `settings`: leaves /proc/sys writable, because
+ * CRIU still has to restore settings there; see target_protect_settings(). */
 int target_mount_proc(const struct target *target, pid_t first, bool replaces, bool settings,
                       struct error *error);
 

@@ -14,7 +14,7 @@
 /* What glibc, OpenSSL, OpenBLAS and oneDNN look for, as far as all supported kernels show it. A
  * name that only newer kernels know would make the same processor look different. Tile registers
  * (AMX) are not here, because only programs that have asked for them can use them
- * (criu/inside/amx.h). */
+ * (criu/inside/memory/amx.h). */
 static const char listed_features[] =
     " abm adx aes avx avx2 avx512_bf16 avx512_bitalg avx512_vbmi2 avx512_vnni avx512_vpopcntdq "
     "avx512bw avx512cd avx512dq avx512f avx512ifma avx512vbmi avx512vl bmi1 bmi2 f16c fma gfni "

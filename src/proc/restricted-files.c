@@ -36,7 +36,8 @@ static bool shows_process_details(const char *path)
     return is_proc_file_named(path, names);
 }
 
-/* The same holds for these, but a restore opens them in a container, too (criu/inside/rights.c). */
+/* The same holds for these, but a restore opens them in a container, too
+ * (criu/inside/confine/rights.c). */
 static bool shows_mappings(const char *path)
 {
     static const char *const names[] = {"maps",         "numa_maps", "smaps",

@@ -2,7 +2,7 @@
 /*
  * Unread data at one end of a pseudo-terminal (pty(7)). The only way to see them is to take them
  * out. That is safe only if all of them can be put back, which these functions find out beforehand.
- * This file is also linked into CRIU (criu/inside/terminals.h).
+ * This file is also linked into CRIU (criu/inside/quirks/terminals.h).
  */
 #pragma once
 

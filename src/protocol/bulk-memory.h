@@ -3,7 +3,7 @@
  * Tells CRIU which memory is saved separately from its images. The ranges are in a file in the
  * directory of the images. It is written after CRIU has frozen the processes and before it reads
  * their memory; CRIU waits in between. CRIU then finds no pages in these ranges
- * (criu/inside/pagemap.h).
+ * (criu/inside/memory/pagemap.h).
  */
 #pragma once
 

@@ -14,8 +14,8 @@
  *   "mounts"      [{"fd", "point"}]: detached mounts to attach in the new mount namespace
  *   "criu"        "binary", "inside" and "plugins" (may be null) are paths on the host; "images",
  *                 "work", "plugin", "users" (a user namespace) and the list "inherited" are
- *                 descriptors; "rights" (criu/inside/rights.c) is a string or null; "personality"
- *                 and "least_pid" are numbers
+ *                 descriptors; "rights" (criu/inside/confine/rights.c) is a string or null;
+ *                 "personality" and "least_pid" are numbers
  *   "carrier"     socket over which nsrestore sends CRIU's own socket (criu/launch.h)
  *   "control"     SOCK_SEQPACKET socket for the requests below
  *

@@ -9,7 +9,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "criu/inside/amx.h"
+#include "criu/inside/memory/amx.h"
 #include "proc/processor.h"
 #include "restore/steps.h"
 

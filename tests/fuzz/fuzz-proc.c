@@ -5,8 +5,8 @@
 #include <sys/socket.h>
 
 #include "basic/text.h"
-#include "criu/inside/forked-devices.h"
-#include "criu/inside/mount-lines.h"
+#include "criu/inside/core/mount-lines.h"
+#include "criu/inside/memory/forked-devices.h"
 #include "fuzz.h"
 #include "proc/credentials.h"
 #include "proc/descriptors.h"

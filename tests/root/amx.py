@@ -22,7 +22,7 @@ pytestmark = needs_root
 
 KINDS = ["avx512", "threads", "stopped", "seccomp", "signals", "altstack", "rseq", "children",
          "blocked-calls"]
-RECORD_SIZE = 8272  # of one thread (src/criu/inside/amx.h)
+RECORD_SIZE = 8272  # of one thread (src/criu/inside/memory/amx.h)
 
 
 def processor_has(feature):

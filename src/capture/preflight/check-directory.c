@@ -22,7 +22,7 @@ struct write_probe {
 };
 
 /* Opens the last directory on the way to `path` that still exists. CRIU follows no symbolic links
- * in a container (criu/inside/names.h). */
+ * in a container (criu/inside/confine/names.h). */
 static int open_last_directory(int root, const char *path, bool contained)
 {
     CLEANUP(free_ptr) char *relative = text_format(".%s", path);
@@ -78,7 +78,7 @@ void check_directory_of(struct inspection *inspection, const struct inspected *i
 
     if (!inspected_has_plain_root(inspected)) /* or the path would be from another root */
         return;
-    /* In a container, CRIU has the rights of the first process (criu/inside/rights.h). */
+    /* In a container, CRIU has the rights of the first process (criu/inside/confine/rights.h). */
     if (inspection->request->contained &&
         credentials_read_at(first->directory, first->process->pid, &user, NULL) == 0)
         probe.user = &user;

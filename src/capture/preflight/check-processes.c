@@ -153,7 +153,7 @@ static void check_first_code_mapping(struct inspection *inspection,
     /* CRIU makes a process run injected code in the first executable mapping with enough room. That
      * mapping must be private: the code runs without the process's seccomp filter, and in a shared
      * mapping another process could change it. CRIU then refuses the process
-     * (criu/inside/injected.h). */
+     * (criu/inside/confine/injected.h). */
     if (first && first->shared)
         finding_add(inspection, "code-shared", PREFLIGHT_REFUSE, inspected->process, NULL,
                     "the first code in its memory, at 0x%" PRIx64 ", is shared with others (%s)",

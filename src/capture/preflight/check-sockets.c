@@ -129,8 +129,8 @@ static bool is_tcp(const struct socket_entry *entry)
     return entry->family != AF_UNIX && entry->type == SOCK_STREAM;
 }
 
-/* A listener of Multipath TCP is restored as one of TCP (criu/inside/mptcp.c). Returns whether the
- * socket is one, and reports it. */
+/* A listener of Multipath TCP is restored as one of TCP (criu/inside/quirks/mptcp.c). Returns
+ * whether the socket is one, and reports it. */
 static bool check_mptcp_listener(struct inspection *inspection, const struct inspected_inode *found,
                                  const struct socket_entry *entry)
 {

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "basic/error.h"
-#include "criu/inside/calls.h"
+#include "criu/inside/core/calls.h"
 
-/* Adds a system call that a restored process makes just before it runs (criu/inside/calls.h).
+/* Adds a system call that a restored process makes just before it runs (criu/inside/core/calls.h).
  * "disk-full", "system". */
 int criu_images_add_call(int directory, const struct call_record *call, struct error *error);

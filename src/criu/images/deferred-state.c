@@ -16,10 +16,10 @@
 #include "criu/images/inherited-memory.h"
 #include "criu/images/message.h"
 #include "criu/images/timers.h"
-#include "criu/inside/calls.h"
-#include "criu/inside/deferred-state.h"
-#include "criu/inside/reserve.h"
-#include "criu/inside/subreapers.h"
+#include "criu/inside/confine/deferred-state.h"
+#include "criu/inside/core/calls.h"
+#include "criu/inside/memory/reserve.h"
+#include "criu/inside/quirks/subreapers.h"
 
 enum { MODE_32_BIT = 2 };
 

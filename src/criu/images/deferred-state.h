@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves state out of the images that restored threads get last (criu/inside/deferred-state.h says
- * why). */
+/* Moves state out of the images that restored threads get last
+ * (criu/inside/confine/deferred-state.h says why). */
 #pragma once
 
 #include <stdbool.h>

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Plans how CRIU restores pages that processes share since a fork (criu/inside/fork-pool.h). */
+/* Plans how CRIU restores pages that processes share since a fork (criu/inside/memory/fork-pool.h).
+ */
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
 
 #include "basic/error.h"
-#include "criu/inside/fork-pool.h"
+#include "criu/inside/memory/fork-pool.h"
 
 struct fork_pool {
     struct pool_step *slots; /* ordered by set, then by start; NULL: no pages are shared */

@@ -4,7 +4,7 @@
  * mapping of the same range. If the child's mapping is writable, it keeps the permissions of the
  * parent's: the child can't run its code there, or its data are executable. Nor is it locked
  * (mlock(2)). So such mappings get their permissions and locks by deferred calls
- * (criu/inside/calls.h). For the files of this folder.
+ * (criu/inside/core/calls.h). For the files of this folder.
  */
 #pragma once
 

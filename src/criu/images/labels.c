@@ -11,7 +11,7 @@
 #include "basic/text.h"
 #include "criu/images/images.h"
 #include "criu/images/message.h"
-#include "criu/inside/labels.h"
+#include "criu/inside/core/labels.h"
 
 enum { STATE_DEAD = 2 /* CRIU's number for a process that had ended */ };
 

@@ -25,7 +25,7 @@ struct criu_labels_request {
 };
 
 /* Before a restore: chooses the labels, and writes what CRIU needs to set them
- * (criu/inside/labels.h). Saved labels of another module than this machine's are dropped. Then
+ * (criu/inside/core/labels.h). Saved labels of another module than this machine's are dropped. Then
  * `ret_dropped` (may be NULL) gets one of them, which the caller frees; otherwise NULL. Also fails
  * with "label-restore". */
 int criu_labels_prepare(int directory, const struct criu_labels_request *request,

@@ -13,7 +13,7 @@
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
 #include "criu/images/message.h"
-#include "criu/inside/reserve.h"
+#include "criu/inside/memory/reserve.h"
 
 static const uint64_t block_size = UINT64_C(1) << 30;
 

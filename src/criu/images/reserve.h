@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves unused reservations of address space out of the images (criu/inside/reserve.h says why). */
+/* Moves unused reservations of address space out of the images (criu/inside/memory/reserve.h says
+ * why). */
 #pragma once
 
 #include <stdint.h>

@@ -15,7 +15,7 @@
 #include "criu-images.pb-c.h"
 #include "criu/images/calls.h"
 #include "criu/images/message.h"
-#include "criu/inside/subreapers.h"
+#include "criu/inside/quirks/subreapers.h"
 
 enum { STATE_DEAD = 2 /* compel/include/uapi/task-state.h */, FIRST_FREE = 300 };
 
@@ -388,8 +388,8 @@ static int write_session_tree(struct session_tree *tree, struct error *error)
     return r;
 }
 
-/* Lists the subreapers, which get their role early (criu/inside/subreapers.h). Without it, orphans
- * that CRIU restores by itself would go to the first process of the pid namespace, too. */
+/* Lists the subreapers, which get their role early (criu/inside/quirks/subreapers.h). Without it,
+ * orphans that CRIU restores by itself would go to the first process of the pid namespace, too. */
 static int write_subreapers(const struct session_tree *tree, struct error *error)
 {
     CLEANUP(buffer_done) struct buffer ids = BUFFER_INIT(64 << 20);

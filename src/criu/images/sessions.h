@@ -7,7 +7,8 @@
  * the root of the tree. For others a helper process is added to the images, one that has already
  * ended. CRIU creates the helper, which starts or joins the session and forks the daemon. When the
  * helper ends, the daemon goes to its parent. For that the parent is a subreaper from the
- * beginning. Just before it runs, it reaps the helper and gives up that role (criu/inside/calls.h).
+ * beginning. Just before it runs, it reaps the helper and gives up that role
+ * (criu/inside/core/calls.h).
  */
 #pragma once
 

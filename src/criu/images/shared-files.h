@@ -9,7 +9,7 @@
  *   goes by their order in files.img, from the end, and fails otherwise.
  * - CRIU fills an epoll instance by the descriptor numbers of that process, where they may be
  *   closed or mean other files. Such entries are removed from the image. The process that had the
- *   instance open when it was saved adds them later by system calls (criu/inside/calls.h).
+ *   instance open when it was saved adds them later by system calls (criu/inside/core/calls.h).
  */
 #pragma once
 

@@ -22,8 +22,8 @@ enum { LOCK_CONTENDED = 2 };
 static const uint64_t all_but_trap = ~(UINT64_C(1) << (SIGTRAP - 1));
 
 /* Calls ptrace(2) directly. For CRIU's own calls the C library's function is replaced by one that
- * saves the state of a thread, in case CRIU is killed (criu/inside/undo-log.h). This thread runs,
- * so the saved state would soon be wrong. The broker restores its signal mask instead. */
+ * saves the state of a thread, in case CRIU is killed (criu/inside/guard/undo-log.h). This thread
+ * runs, so the saved state would soon be wrong. The broker restores its signal mask instead. */
 static long ptrace_request(long request, pid_t thread, void *address, void *data)
 {
     return syscall(SYS_ptrace, request, thread, address, data);

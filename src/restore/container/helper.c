@@ -76,7 +76,7 @@ static json_t *mount_list(struct passed_fds *passed, const struct target_mounts 
 }
 
 /* Describes the credentials that CRIU takes on before it opens files of the target
- * (criu/inside/rights.c). A container that restores into itself needs none: it has no other
+ * (criu/inside/confine/rights.c). A container that restores into itself needs none: it has no other
  * rights. */
 static char *describe_rights(const struct container_restore *restore)
 {

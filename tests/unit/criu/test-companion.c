@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A thread that CRIU adds to a process (src/criu/inside/companion.h). */
+/* A thread that CRIU adds to a process (src/criu/inside/quirks/companion.h). */
 #include <fcntl.h>
 #include <poll.h>
 #include <setjmp.h>
@@ -21,8 +21,8 @@
 #include "basic/child.h"
 #include "basic/cleanup.h"
 #include "criu/guard.h"
-#include "criu/inside/companion.h"
-#include "criu/inside/undo-log.h"
+#include "criu/inside/guard/undo-log.h"
+#include "criu/inside/quirks/companion.h"
 
 #if defined(__x86_64__)
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What CRIU gets to see of /proc/<pid>/smaps (src/criu/inside/forked-devices.h). */
+/* What CRIU gets to see of /proc/<pid>/smaps (src/criu/inside/memory/forked-devices.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "basic/text.h"
-#include "criu/inside/forked-devices.h"
+#include "criu/inside/memory/forked-devices.h"
 
 static void expect(const char *text, const char *expected)
 {

@@ -29,7 +29,7 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "criu/guard.h"
-#include "criu/inside/undo-log.h"
+#include "criu/inside/guard/undo-log.h"
 
 #if defined(__x86_64__)
 

@@ -19,7 +19,7 @@
 #include "criu/images/images.h"
 #include "criu/images/labels.h"
 #include "criu/images/message.h"
-#include "criu/inside/labels.h"
+#include "criu/inside/core/labels.h"
 
 enum { ALIVE = 1, DEAD = 2, UNKNOWN = 4, MESSAGE_MAXIMUM = 65536 };
 

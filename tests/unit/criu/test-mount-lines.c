@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What CRIU gets to see of /proc/<pid>/mountinfo (src/criu/inside/mount-lines.h). */
+/* What CRIU gets to see of /proc/<pid>/mountinfo (src/criu/inside/core/mount-lines.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
-#include "criu/inside/mount-lines.h"
+#include "criu/inside/core/mount-lines.h"
 
 enum { CRIU_LINE = 4095 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* System calls in a stopped thread (src/criu/inside/tracee.h). */
+/* System calls in a stopped thread (src/criu/inside/core/tracee.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -19,7 +19,7 @@
 
 #include <cmocka.h>
 
-#include "criu/inside/tracee.h"
+#include "criu/inside/core/tracee.h"
 
 #if defined(__x86_64__)
 #include <cpuid.h>
