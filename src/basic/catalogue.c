@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define CODE(code, title, why, cure) {code, title, why, cure},
+#define CODE(name, ...) {.code = name, __VA_ARGS__},
 
 static const struct catalogue_entry entries[] = {
 #include "basic/catalogue-agent.def"
@@ -31,6 +31,13 @@ const struct catalogue_entry *catalogue_find(const char *code)
             return &entries[i];
     }
     return NULL;
+}
+
+bool code_has(const char *code, enum retry flag)
+{
+    const struct catalogue_entry *entry = code ? catalogue_find(code) : NULL;
+
+    return entry && (entry->retry & flag);
 }
 
 const struct catalogue_entry *catalogue_entries(size_t *ret_count)

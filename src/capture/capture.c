@@ -599,7 +599,7 @@ static int capture_once(const struct capture_request *request, const struct erro
         r = capture_explain_failure(&capture.source, r, &failure);
         capture_group_abort(&capture, &failure);
     }
-    *ret_retry = r < 0 && may_repeat && capture_failure_is_transient(&capture, &failure);
+    *ret_retry = r < 0 && may_repeat && capture_may_repeat(&capture, &failure);
     if (*ret_retry) /* or the phases of the next attempt would count as parts of this one */
         phases_end(&capture.phases);
     keep_or_remove_logs(&capture, r, *ret_retry, &failure);
@@ -622,7 +622,7 @@ static int capture_once(const struct capture_request *request, const struct erro
 }
 
 /* Tries again after a transient failure, such as a process that started or ended at the wrong time
- * (capture_failure_is_transient()). The source runs between the attempts. */
+ * (capture_may_repeat()). The source runs between the attempts. */
 int capture_run(const struct capture_request *request, struct capture_result *ret_result,
                 struct error *error)
 {

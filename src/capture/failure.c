@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the failure of a capture means. */
+#include "basic/catalogue.h"
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/text.h"
@@ -33,35 +34,15 @@ static bool process_ends_soon(const struct process_tree *tree)
     return false;
 }
 
-bool capture_failure_is_transient(const struct capture *capture, const struct error *error)
+bool capture_may_repeat(const struct capture *capture, const struct error *error)
 {
-    static const char *const passing[] = {"cuda-plugin-failed",
-                                          "cuda-thread-blocked",
-                                          "gpu-memory-changed",
-                                          "group-connection",
-                                          "proc-file",
-                                          "proc-file-restricted",
-                                          "tcp-backlog",
-                                          "tcp-busy",
-                                          "tcp-in-message",
-                                          "terminal-changed",
-                                          "tree-unsettled",
-                                          "unix-backlog-closed",
-                                          "unix-backlog-data",
-                                          "unix-peer-outside",
-                                          NULL};
-    /* These are also seen in a process that is just starting or ending. */
-    static const char *const of_short_processes[] = {"nvidia-without-cuda", "shared-memory-space",
-                                                     "thread-leader-ended", "thread-private",
-                                                     "vfork-parent",        NULL};
-
     /* Returning the GPU memory to the source can fail although the snapshot is published. Another
      * attempt would then create a second snapshot. */
     if (snapshot_writer_is_published(capture->snapshot.writer))
         return false;
-    if (error_is_one_of(error, passing))
+    if (code_has(error->code, RETRY_AT_ONCE))
         return true;
     /* All members of a group have to decide alike. */
-    return error_is_one_of(error, of_short_processes) &&
+    return code_has(error->code, RETRY_IF_PROCESS_ENDS) &&
            (capture->request->group || process_ends_soon(&capture->source.tree));
 }

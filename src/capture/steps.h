@@ -124,4 +124,4 @@ int capture_explain_failure(const struct capture_source *source, int result, str
  * process that has just allocated its first GPU memory needs another device path. A busy server
  * accepts a waiting connection within milliseconds.
  */
-bool capture_failure_is_transient(const struct capture *capture, const struct error *error);
+bool capture_may_repeat(const struct capture *capture, const struct error *error);

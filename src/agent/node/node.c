@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/requests/pod-order.h"
+#include "basic/catalogue.h"
 #include "basic/cleanup.h"
 #include "basic/text.h"
 
@@ -302,7 +303,7 @@ struct task_view task_view(const struct task *task)
                               .container_id = task->container_id,
                               .not_before_usec = task->not_before_usec,
                               .refused = json_is_true(json_object_get(task->result, "refused")),
-                              .permanent = order_failure_is_final(code),
+                              .permanent = code_has(code, RETRY_NEVER_IN_POD),
                               .retries = task->retries,
                               .interrupted = task->result && !task_was_attempted(task),
                               .begun_id = task->begun_id};

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "agent/node/parts.h"
+#include "basic/catalogue.h"
 #include "basic/cleanup.h"
 #include "basic/text.h"
 
@@ -102,13 +103,6 @@ static void take_operation_end(struct step *step, struct task *task, const json_
     tasks_begin_queued(step);
 }
 
-static bool is_runtime_away(const json_t *result)
-{
-    const char *code = result_code(result);
-
-    return code && (text_starts_with(code, "grpc-") || text_equal(code, "runtime-missing"));
-}
-
 /* The workload waits for its notification, so a failed one is repeated: a few times, or for as long
  * as the container runtime does not answer. */
 static bool may_notify_again(struct task *task, const json_t *result)
@@ -117,7 +111,8 @@ static bool may_notify_again(struct task *task, const json_t *result)
 
     task->notify_failures++;
     return !pod->deleted && pod->phase != POD_ENDED &&
-           (task->notify_failures < NOTIFY_ATTEMPTS || is_runtime_away(result));
+           (task->notify_failures < NOTIFY_ATTEMPTS ||
+            code_has(result_code(result), RETRY_WITH_RUNTIME));
 }
 
 static void take_notification_end(struct step *step, struct task *task, const char *key,

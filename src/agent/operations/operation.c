@@ -27,39 +27,9 @@ void operation_note(struct operation *operation, const char *format, ...)
     (void)json_array_append_new(notes, json_string(valid));
 }
 
-/* Whether another attempt may succeed. */
-static bool is_temporary_code(const char *code)
-{
-    static const char *const codes[] = {"criu-",
-                                        "cuda-",
-                                        "operation-lost",
-                                        "agent-",
-                                        "checkpoint-running",
-                                        "disk-full",
-                                        "snapshot-write",
-                                        "injected",
-                                        "vfork-parent",
-                                        "process-gone",
-                                        "file-locked",
-                                        "tcp-busy",
-                                        "tcp-in-message",
-                                        "tree-unsettled",
-                                        "group-failed",
-                                        "group-timeout",
-                                        "group-connection",
-                                        "group-undecided",
-                                        "restored-killed"};
-
-    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
-        if (text_starts_with(code, codes[i]))
-            return true;
-    }
-    return false;
-}
-
 bool operation_is_final(struct operation *operation, const struct error *failure)
 {
-    bool final = operation->order->last || !is_temporary_code(failure->code);
+    bool final = operation->order->last || !code_has(failure->code, RETRY_LATER);
 
     /* A cancelled operation does not count as an attempt, not even as the last one. */
     if (error_is(failure, "interrupted"))

@@ -12,6 +12,7 @@
 #include "agent/operations/operation.h"
 #include "agent/operations/restore-context.h"
 #include "agent/operations/target.h"
+#include "basic/catalogue.h"
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/interrupt.h"
@@ -293,7 +294,7 @@ int operation_notify_restore(struct operation *operation, struct error *error)
 static void notify_failure(struct operation *operation, const struct error *failure)
 {
     CLEANUP(free_ptr) char *reason = text_format("%s [%s]", failure->message, failure->code);
-    bool final = operation->order->final || order_failure_is_final(failure->code);
+    bool final = operation->order->final || code_has(failure->code, RETRY_NEVER_IN_POD);
     struct error error = ERROR_INIT;
 
     if (send_failure(operation, reason, final, &error) < 0)

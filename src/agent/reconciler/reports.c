@@ -4,6 +4,7 @@
 #include "agent/reconciler/state.h"
 #include "agent/report/pod-events.h"
 #include "agent/report/report.h"
+#include "basic/catalogue.h"
 #include "basic/cleanup.h"
 #include "basic/log.h"
 #include "basic/text.h"
@@ -66,7 +67,7 @@ static enum report_state pod_state_of(const struct effect *effect)
     if (effect->partial)
         return REPORT_PARTIAL;
     return state == REPORT_FAILED && effect->request.kind == REQUEST_RESTORE &&
-                   order_failure_is_final(code)
+                   code_has(code, RETRY_NEVER_IN_POD)
                ? REPORT_INCOMPATIBLE
                : state;
 }

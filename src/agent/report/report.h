@@ -14,7 +14,7 @@
 struct report;
 
 /* REPORT_PARTIAL: of a pod, in which some containers were restored and others were not.
- * REPORT_INCOMPATIBLE: of a pod that the snapshot does not fit (order_failure_is_final()). */
+ * REPORT_INCOMPATIBLE: of a pod that the snapshot does not fit (RETRY_NEVER_IN_POD). */
 enum report_state {
     REPORT_RUNNING,
     REPORT_SUCCEEDED,

@@ -68,22 +68,6 @@ static bool *flag_at(const struct order *order, size_t offset)
     return (bool *)((char *)order + offset);
 }
 
-bool order_failure_is_final(const char *code)
-{
-    static const char *const codes[] = {
-        "cpu-lacks-feature", "cuda-gpu-missing",   "cuda-gpu-peers",    "driver-differs",
-        "mount-missing",     "other-architecture", "pod-storage",       "program-32-bit",
-        "target-command",    "target-image",       "target-privileges", "target-template",
-        "target-terminal",   "volume-missing",
-    };
-
-    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
-        if (text_equal(code, codes[i]))
-            return true;
-    }
-    return false;
-}
-
 char *order_reference(const char *id, const char *version)
 {
     return version ? text_format("%s@%s", id, version) : text_copy(id);

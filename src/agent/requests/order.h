@@ -57,10 +57,6 @@ void order_done(struct order *order);
  * NULL. The caller frees the text. */
 char *order_reference(const char *id, const char *version);
 
-/* Whether a restore that failed with this code would fail in each container of the pod: the reason
- * is in the pod's specification or the processor. */
-bool order_failure_is_final(const char *code);
-
 /* Whether a path in a container is absolute, shorter than 4,096 bytes and without ".." and "//".
  * Its names may still be symbolic links. */
 bool order_path_is_plain(const char *path);

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "agent/requests/order.h"
+#include "basic/catalogue.h"
 
 #define GOOD                                                                                  \
     "\"kind\": \"capture\", \"key\": \"u-1.main.capture.1\", \"namespace\": \"ns\", \"pod\":" \
@@ -84,8 +85,8 @@ static void test_class_of_node_is_final(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
-        assert_true(order_failure_is_final(codes[i]));
-    assert_false(order_failure_is_final("cuda-gpu-full"));
+        assert_true(code_has(codes[i], RETRY_NEVER_IN_POD));
+    assert_false(code_has("cuda-gpu-full", RETRY_NEVER_IN_POD));
 }
 
 int main(void)

@@ -21,11 +21,11 @@ static void test_published_snapshot(void **state)
 
     (void)state;
     (void)error_set(&error, "cuda-thread-blocked", 0, "A thread of process 1 is blocked");
-    assert_true(capture_failure_is_transient(&capture, &error));
+    assert_true(capture_may_repeat(&capture, &error));
     assert_int_equal(store_begin(fixture_store(root), "one", NULL, writer, NULL), 0);
-    assert_true(capture_failure_is_transient(&capture, &error));
+    assert_true(capture_may_repeat(&capture, &error));
     assert_int_equal(snapshot_writer_publish(*writer, manifest, NULL), 0);
-    assert_false(capture_failure_is_transient(&capture, &error));
+    assert_false(capture_may_repeat(&capture, &error));
     snapshot_writer_free(*writer);
     json_decref(manifest);
     fixture_root_remove(root);
