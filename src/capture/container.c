@@ -22,10 +22,10 @@
 #include "container/query-inside.h"
 #include "container/restored.h"
 #include "criu/images/images.h"
-#include "extra/remap.h"
 #include "proc/descriptors.h"
 #include "proc/ending.h"
 #include "rootfs/large-files.h"
+#include "state/remap.h"
 
 enum { PROBE_TIMEOUT_MSEC = 3000, SIZE_TIMEOUT_USEC = 200000 };
 

@@ -12,8 +12,8 @@
 #include "basic/text.h"
 #include "capture/container.h"
 #include "capture/steps.h"
-#include "extra/attributes.h"
 #include "proc/processor.h"
+#include "state/attributes.h"
 
 static json_t *make_json_text(const char *text)
 {

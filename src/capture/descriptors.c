@@ -21,8 +21,8 @@
 #include "criu/images/open-descriptors.h"
 #include "criu/inside/quirks/fifos.h"
 #include "criu/sockets/image.h"
-#include "extra/socket-options.h"
 #include "proc/terminal-queue.h"
+#include "state/socket-options.h"
 
 enum { PATHS_MAXIMUM = 16 << 20 };
 

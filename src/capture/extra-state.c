@@ -16,10 +16,10 @@
 #include "criu/images/sessions.h"
 #include "criu/images/terminals.h"
 #include "criu/inside/core/losses.h"
-#include "extra/attributes.h"
-#include "extra/remap.h"
-#include "extra/shared-memory.h"
 #include "proc/ending.h"
+#include "state/attributes.h"
+#include "state/remap.h"
+#include "state/shared-memory.h"
 #include "workload/supervisor.h"
 
 enum { CRIU_KNOWS_WIPED_MEMORY = 40200 };

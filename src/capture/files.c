@@ -12,13 +12,13 @@
 #include "capture/container.h"
 #include "capture/socket-names.h"
 #include "criu/images/images.h"
-#include "extra/file-identity.h"
-#include "extra/kept-files.h"
-#include "extra/written-files.h"
 #include "proc/descriptors.h"
 #include "proc/maps.h"
 #include "proc/process.h"
 #include "proc/restricted-files.h"
+#include "state/file-identity.h"
+#include "state/kept-files.h"
+#include "state/written-files.h"
 #include "workload/supervisor.h"
 
 /* Returns whether a file is saved in another way, with the tree's own /dev/shm or with the

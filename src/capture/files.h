@@ -6,7 +6,7 @@
 #include "capture/steps.h"
 
 /* Saves them while the tree is frozen, after CRIU's dump and remap_save_names(). See
- * capture/socket-names.h and extra/kept-files.h. */
+ * capture/socket-names.h and state/kept-files.h. */
 int capture_save_files(struct capture *capture, struct error *error);
 
 /* The function `open` of struct large_files. `context` is the capture. */

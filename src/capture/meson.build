@@ -7,4 +7,4 @@ capture_lib = static_library('capture',
   include_directories: source_dir,
   dependencies: [basic, proc, cuda, gpumem, snapshot, criu, criu_messages, memory, container, jansson])
 capture = declare_dependency(link_with: capture_lib, include_directories: source_dir,
-  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, group, container, extra, workload, jansson])
+  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, group, container, state, workload, jansson])

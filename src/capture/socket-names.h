@@ -16,7 +16,7 @@
  * directory with CRIU's images, which are changed in place; `root` is the open "/" of the
  * processes. `names` is the manifest's list of names that no other process may use, or NULL. It
  * gains {"unix": NAME} for each new name, and {"unix": NAME, "also": [...]} for a socket with
- * several names, which extra/socket-links.h restores. Errors: "socket-image",
+ * several names, which state/socket-links.h restores. Errors: "socket-image",
  * "unix-socket-lost", "disk-full".
  */
 int socket_names_update(const struct process_tree *tree, int images, int root, json_t *names,

@@ -13,10 +13,10 @@
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "capture/steps.h"
-#include "extra/remap.h"
 #include "proc/process.h"
 #include "records/logs.h"
 #include "snapshot/working-directory.h"
+#include "state/remap.h"
 #include "store/store.h"
 #include "workload/supervisor.h"
 

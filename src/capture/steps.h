@@ -17,11 +17,11 @@
 /* What is saved beside the processes, as described in the manifest. NULL means that there is
  * nothing. */
 struct capture_extra_state {
-    json_t *remaps;       /* extra/remap.h */
-    json_t *attributes;   /* extra/attributes.h */
-    json_t *sockets;      /* extra/socket-options.h */
-    json_t *files;        /* extra/file-identity.h */
-    json_t *written;      /* extra/written-files.h */
+    json_t *remaps;       /* state/remap.h */
+    json_t *attributes;   /* state/attributes.h */
+    json_t *sockets;      /* state/socket-options.h */
+    json_t *files;        /* state/file-identity.h */
+    json_t *written;      /* state/written-files.h */
     json_t *rootfs;       /* summary of the changed files of a container */
     json_t *tmpfs;        /* list of its tmpfs mounts */
     char *firewall;       /* blocks the connections until a restore (proc/firewall.h) */

@@ -19,12 +19,12 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "criu/images/images.h"
-#include "extra/remap.h"
 #include "proc/descriptors.h"
 #include "proc/maps.h"
 #include "proc/process.h"
 #include "restore/steps.h"
 #include "restore/workload.h"
+#include "state/remap.h"
 
 /* A machine can have a million open files. The copies are usually the newest processes, which are
  * looked at first. The limit is processor time, or a busy machine would leave none. */

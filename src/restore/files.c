@@ -11,8 +11,8 @@
 #include "basic/fault.h"
 #include "basic/text.h"
 #include "copy/helper.h"
-#include "extra/file-identity.h"
-#include "extra/socket-links.h"
+#include "state/file-identity.h"
+#include "state/socket-links.h"
 
 int restore_compare_files(const struct restore *restore, int root, bool append_output,
                           struct error *error)

@@ -18,6 +18,6 @@ int restore_link_sockets(const struct restore *restore, pid_t namespace_pid,
                          const struct credentials *creator, struct error *error);
 
 /* Checks that the files which the processes had open below `root` have not changed
- * (extra/file-identity.h). "file-changed", "output-changed". */
+ * (state/file-identity.h). "file-changed", "output-changed". */
 int restore_compare_files(const struct restore *restore, int root, bool append_output,
                           struct error *error);

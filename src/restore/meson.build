@@ -7,4 +7,4 @@ restore_lib = static_library('restore',
   'container/authority-rule.c', 'container/check-driver.c', 'container/guard.c', 'container/leftovers.c', 'container/check-restored.c',
   include_directories: source_dir, dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, container, jansson])
 restore = declare_dependency(link_with: restore_lib, include_directories: source_dir,
-  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, group, container, extra, workload, jansson])
+  dependencies: [basic, proc, cuda, gpumem, snapshot, criu, memory, group, container, state, workload, jansson])

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "basic/text.h"
-#include "extra/attributes.h"
 #include "format/manifest.h"
 #include "proc/terminals.h"
 #include "restore/steps.h"
+#include "state/attributes.h"
 #include "workload/start.h"
 
 static int invalid_manifest(struct error *error, const char *what)

@@ -15,7 +15,7 @@ struct workload_restore {
     /* Programs of the supervisor from the snapshot; -1: not needed. */
     int root_process, gpu_library;
     int shm;            /* filled tmpfs for its own /dev/shm; -1: it gets none, or an empty one */
-    char **directories; /* those that CRIU will leave behind (extra/remap.h) */
+    char **directories; /* those that CRIU will leave behind (state/remap.h) */
     int criu_sender;    /* CRIU sends its own socket through this one */
     struct supervisor supervisor;
     struct workload workload;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes the objects of an archive into a target directory, one call for each. Private to
- * src/rootfs, and to the files that a restore puts back (extra/kept-files.c). */
+ * src/rootfs, and to the files that a restore puts back (state/kept-files.c). */
 #pragma once
 
 #include <stdint.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Files outside of a snapshot that belong to it. A process can have a file open whose name was
- * deleted. For the restore, a hard link keeps such a file (extra/remap.h creates it). The
+ * deleted. For the restore, a hard link keeps such a file (state/remap.h creates it). The
  * directory of the snapshot lists the links before they are created. So each process that removes
  * the directory can also remove the links, even if the writer of the snapshot died in between. The
  * list also identifies the directory, because a copy of the snapshot must not remove the links of

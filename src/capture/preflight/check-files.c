@@ -18,9 +18,9 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
-#include "extra/kept-files.h"
-#include "extra/remap.h"
 #include "proc/restricted-files.h"
+#include "state/kept-files.h"
+#include "state/remap.h"
 #include "workload/supervisor.h"
 
 #define DELETED " (deleted)"
@@ -216,7 +216,7 @@ static bool was_path_seen(json_t **set, const char *path)
 }
 
 /* Reports temporary files that are too large to be saved with the snapshot
- * (extra/kept-files.h). */
+ * (state/kept-files.h). */
 static void check_temporary(struct inspection *inspection, const struct inspected *inspected,
                             const struct used_file *file)
 {

@@ -18,11 +18,11 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
-#include "extra/attributes.h"
-#include "extra/file-identity.h"
-#include "extra/xattrs.h"
 #include "proc/parse.h"
 #include "proc/thread-id.h"
+#include "state/attributes.h"
+#include "state/file-identity.h"
+#include "state/xattrs.h"
 
 /* ---- resources that processes share; kcmp(2) gives an order by which to sort them ---- */
 

@@ -18,9 +18,9 @@
 #include "basic/text.h"
 #include "container/restored.h"
 #include "criu/images/images.h"
-#include "extra/remap.h"
 #include "restore/container/target.h"
 #include "rootfs/impersonation.h"
+#include "state/remap.h"
 
 static int open_name(int root, const char *path)
 {

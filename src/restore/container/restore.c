@@ -26,7 +26,6 @@
 #include "criu/images/images.h"
 #include "criu/images/sizes.h"
 #include "criu/images/volumes.h"
-#include "extra/remap.h"
 #include "proc/namespaces.h"
 #include "proc/process.h"
 #include "protocol/nsrestore.h"
@@ -34,6 +33,7 @@
 #include "restore/container/target.h"
 #include "restore/files.h"
 #include "rootfs/ids.h"
+#include "state/remap.h"
 
 static bool is_known_to_differ(const json_t *source, const char *key, const char *target)
 {

@@ -59,7 +59,7 @@ struct container_restore {
     bool guarded;               /* it is ready, and files may have been changed */
     struct bulk *bulk;          /* contents of large files, while files are written */
     struct target_mounts mounts;
-    char **directories; /* those that CRIU will leave behind (extra/remap.h) */
+    char **directories; /* those that CRIU will leave behind (state/remap.h) */
     struct target_helper helper;
     struct target_marker marker;
     int criu_receiver, criu_sender; /* socket pair over which CRIU's own socket arrives */
@@ -158,7 +158,7 @@ int target_guard_finish(struct container_restore *restore, bool keep, struct err
 struct target_leftovers {
     struct name_list directories; /* children before their parents */
     struct name_list sockets;
-    char **ghosts, **ghost_directories; /* see extra/remap.h */
+    char **ghosts, **ghost_directories; /* see state/remap.h */
 };
 
 /* The first function is called before any change, the second one after the files are restored. */

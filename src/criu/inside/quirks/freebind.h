@@ -5,7 +5,7 @@
  * recorded, each as a struct sockaddr_in, and the option is set before CRIU binds to one of them.
  *
  * IP_TRANSPARENT allows such addresses, too, so CRIU sees IP_FREEBIND on these sockets.
- * extra/socket-options.c restores the real values of both.
+ * state/socket-options.c restores the real values of both.
  */
 #pragma once
 

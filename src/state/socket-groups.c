@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/socket-groups.h"
+#include "state/socket-groups.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

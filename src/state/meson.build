@@ -1,8 +1,8 @@
-extra_lib = static_library('extra',
+state_lib = static_library('state',
   'attributes.c', 'enter.c', 'file-identity.c', 'kept-files.c', 'kept-files-save.c', 'remap.c',
   'shared-memory.c', 'shared-memory-index.c',
   'socket-groups.c', 'socket-links.c', 'socket-options.c',
   'written-files.c', 'xattrs.c',
   include_directories: source_dir, dependencies: [basic, proc, copy, snapshot, criu, rootfs, jansson])
-extra = declare_dependency(link_with: extra_lib, include_directories: source_dir,
+state = declare_dependency(link_with: state_lib, include_directories: source_dir,
   dependencies: [basic, proc, copy, snapshot, criu, rootfs, jansson])

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/enter.h"
+#include "state/enter.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -13,11 +13,11 @@
 #include "basic/file.h"
 #include "basic/installation.h"
 #include "basic/text.h"
-#include "extra/kept-files.h"
-#include "extra/remap.h"
 #include "rootfs/ids.h"
 #include "rootfs/path.h"
 #include "rootfs/writer.h"
+#include "state/kept-files.h"
+#include "state/remap.h"
 
 /* Limits in bytes on disk. A larger file outside temporary directories is user data, which programs
  * don't remove by accident. */

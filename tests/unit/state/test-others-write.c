@@ -24,9 +24,9 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
-#include "extra/kept-files.h"
 #include "fixture.h"
 #include "rootfs/path.h"
+#include "state/kept-files.h"
 
 enum { USER = 1000, FILES = 400, MODE = 04755 };
 

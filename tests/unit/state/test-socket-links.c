@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests how the names of unix sockets are found (proc/socket-file.h) and created
- * (extra/socket-links.h). */
+ * (state/socket-links.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -17,8 +17,8 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "extra/socket-links.h"
 #include "proc/socket-file.h"
+#include "state/socket-links.h"
 
 struct fixture {
     char path[32];

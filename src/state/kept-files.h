@@ -47,7 +47,7 @@ struct kept_files_request {
     int root;     /* open "/" as the processes see it */
     const struct rootfs_ids *ids;
     const struct mount_table *mounts; /* of the container; NULL: there is none */
-    const json_t *remaps; /* list from extra/remap.h, whose permanent names are saved, too */
+    const json_t *remaps; /* list from state/remap.h, whose permanent names are saved, too */
     /* Threads whose rights count: a file that none of them may read is only saved if one has it
      * open. NULL: no such check. */
     const struct criu_threads *readers;

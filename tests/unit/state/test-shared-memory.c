@@ -17,7 +17,7 @@
 #include "basic/error.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "extra/shared-memory.h"
+#include "state/shared-memory.h"
 
 #define REST "\"uid\": %d, \"gid\": %d, \"mtime\": 1, \"mtime_nsec\": 0}"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests extra/kept-files.h with a root directory and an image of its own. */
+/* Tests state/kept-files.h with a root directory and an image of its own. */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -15,7 +15,7 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "criu-images.pb-c.h"
-#include "extra/kept-files.h"
+#include "state/kept-files.h"
 
 enum { MAGIC_BYTES = 8 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/file-identity.h"
+#include "state/file-identity.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +13,8 @@
 #include "basic/text.h"
 #include "copy/digest.h"
 #include "copy/hash.h"
-#include "extra/kept-files.h"
-#include "extra/remap.h"
+#include "state/kept-files.h"
+#include "state/remap.h"
 
 enum { DIGEST_FILE_MAXIMUM = 4 << 20, PIECE = 64 << 10 };
 

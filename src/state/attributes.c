@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/attributes.h"
+#include "state/attributes.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +13,8 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "extra/enter.h"
 #include "proc/cgroups.h"
+#include "state/enter.h"
 
 /* Snapshots from before 24 December 2026 have "cpus" instead, which may be those of the source's
  * control group, and are ignored. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/socket-links.h"
+#include "state/socket-links.h"
 
 #include <errno.h>
 #include <fcntl.h>

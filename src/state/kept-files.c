@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/kept-files.h"
+#include "state/kept-files.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,11 +1,11 @@
 foreach name : ['kept-files', 'shared-memory', 'socket-links', 'socket-options']
   test(name,
     executable('test-' + name, 'test-' + name + '.c',
-      dependencies: [basic, proc, extra, criu_messages, cmocka]),
+      dependencies: [basic, proc, state, criu_messages, cmocka]),
     suite: 'unit')
 endforeach
 
 test('others-write',
   executable('test-others-write', 'test-others-write.c',
-    dependencies: [container_fixture, extra, dependency('threads'), cmocka]),
+    dependencies: [container_fixture, state, dependency('threads'), cmocka]),
   suite: ['unit', 'thread'], timeout: 120)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/remap.h"
+#include "state/remap.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "basic/cleanup.h"
-#include "extra/socket-options.h"
+#include "state/socket-options.h"
 
 static int apply_with(uint64_t capabilities, const char *name, const char *value)
 {

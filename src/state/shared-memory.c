@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/shared-memory.h"
+#include "state/shared-memory.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads /dev/shm of older snapshots. index.json has names, types, owners, modes, times and hard
  * links, and a numbered file has the contents of each file. */
-#include "extra/shared-memory.h"
+#include "state/shared-memory.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +17,7 @@
 #include "basic/json-shape.h"
 #include "basic/text.h"
 #include "copy/file.h"
-#include "extra/xattrs.h"
+#include "state/xattrs.h"
 
 enum { INDEX_MAXIMUM = 64 << 20, INDEX_DEPTH = 4, INDEX_VALUES = 1000000 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/written-files.h"
+#include "state/written-files.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -12,8 +12,8 @@
 #include "basic/clock.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "extra/file-identity.h"
 #include "proc/process.h"
+#include "state/file-identity.h"
 
 /* The workload is frozen meanwhile, and its directory may be on a slow file server. */
 enum { DIRECTORIES_MAXIMUM = 16, ENTRIES_MAXIMUM = 4096, FILES_MAXIMUM = 256 };

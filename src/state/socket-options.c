@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "extra/socket-options.h"
+#include "state/socket-options.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -19,8 +19,8 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/helper.h"
-#include "extra/enter.h"
-#include "extra/socket-groups.h"
+#include "state/enter.h"
+#include "state/socket-groups.h"
 
 enum {
     PLAIN_VALUE_MAXIMUM = 16,
