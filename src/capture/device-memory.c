@@ -13,27 +13,21 @@
 #include "format/manifest.h"
 #include "gpumem/direct.h"
 #include "gpumem/storage-copy.h"
-#include "gpumem/storage.h"
 
-static bool uses_device_path(const struct cuda_process *process, const char *path)
-{
-    return text_equal(device_path_at(process->path)->name, path);
-}
-
-static size_t count_processes_on_path(const struct cuda_group *group, const char *path)
+/* Counts the processes whose GPU workers write shards themselves. */
+static size_t count_stored(const struct cuda_group *group)
 {
     size_t count = 0;
 
     for (size_t i = 0; i < group->count; i++)
-        count += uses_device_path(&group->processes[i], path);
+        count += device_path_at(group->processes[i].path)->saves_to_sink;
     return count;
 }
 
 static int check_stored(const struct cuda_group *group, struct error *error)
 {
-    size_t count = count_processes_on_path(group, DEVICE_PATH_STORAGE);
-    /* Each process on the path "storage" adds shards of its own, and a snapshot has a limit for
-     * them. */
+    size_t count = count_stored(group);
+    /* A snapshot has a limit for shards. */
     size_t shards = count * STORED_SHARDS + copy_threads(0) + device_save_threads();
 
     return count == 0 || shards <= MANIFEST_SHARDS_MAXIMUM
@@ -59,7 +53,7 @@ static uint64_t *choose_buffer_sizes(const struct capture *capture)
 int capture_device_memory_prepare(struct capture *capture, struct error *error)
 {
     struct capture_device_memory *memory = &capture->device_memory;
-    size_t count = count_processes_on_path(&capture->gpus.group, DEVICE_PATH_DIRECT);
+    size_t count = 0;
     CLEANUP(free_ptr) uint64_t *buffer_sizes = choose_buffer_sizes(capture);
     const struct device_save_options options = {.gpus = capture->gpus.uuids,
                                                 .gpu_count = capture->gpus.uuid_count,
@@ -69,6 +63,8 @@ int capture_device_memory_prepare(struct capture *capture, struct error *error)
     struct bulk_writer *bulk;
     int r = check_stored(&capture->gpus.group, error);
 
+    for (size_t i = 0; i < capture->gpus.group.count; i++)
+        count += device_path_at(capture->gpus.group.processes[i].path)->hands_over;
     if (capture->request->gpu_buffer > 0 && (count == 0 || capture->gpus.uuid_count == 0))
         reporter_note(capture->request->reporter,
                       "the buffer on the GPU is not used [gpu-buffer-unused]");
@@ -101,7 +97,7 @@ int capture_device_memory_start(struct capture *capture, struct error *error)
             process_tree_find(&capture->source.tree, group->processes[i].pid);
         struct device_source *source = &memory->sources[memory->count];
 
-        if (!uses_device_path(&group->processes[i], DEVICE_PATH_DIRECT) || !process)
+        if (!device_path_at(group->processes[i].path)->hands_over || !process)
             continue;
         source->inner = capture_source_inner_pid(&capture->source, process);
         memory->pids[memory->count] = process->pid;
@@ -119,7 +115,7 @@ int capture_device_memory_start(struct capture *capture, struct error *error)
  * else. */
 static int finish_stored(struct capture *capture, struct error *error)
 {
-    size_t count = count_processes_on_path(&capture->gpus.group, DEVICE_PATH_STORAGE);
+    size_t count = count_stored(&capture->gpus.group);
     struct bulk_writer *bulk;
     int r = count == 0 ? 0 : snapshot_writer_begin_bulk(capture->snapshot.writer, &bulk, error);
 

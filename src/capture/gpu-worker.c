@@ -4,16 +4,11 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
+#include "basic/json-member.h"
 #include "basic/text.h"
-#include "gpumem/direct.h"
 #include "gpumem/unmovable.h"
 #include "proc/cgroups.h"
 #include "proc/maps.h"
-
-static bool is_on_direct_path(const struct cuda_process *process)
-{
-    return text_equal(device_path_at(process->path)->name, DEVICE_PATH_DIRECT);
-}
 
 bool capture_can_stage(pid_t pid, const struct gpumem_reply *reply)
 {
@@ -31,7 +26,7 @@ static char *find_staging_obstacle(const struct capture_gpus *gpus)
         struct gpumem_reply reply;
         uint64_t left;
 
-        if (!is_on_direct_path(&gpus->group.processes[i]))
+        if (!device_path_at(gpus->group.processes[i].path)->hands_over)
             continue;
         reply = shared_memory_of(pid);
         if (!capture_can_stage(pid, &reply))
@@ -53,17 +48,16 @@ static char *find_staging_obstacle(const struct capture_gpus *gpus)
 static void use_staged_path(struct capture_gpus *gpus)
 {
     json_t *described = json_object_get(gpus->description, "processes");
-    unsigned staged = (unsigned)device_path_find(device_path_staged.name, NULL);
 
     for (size_t i = 0; i < gpus->group.count; i++) {
-        if (is_on_direct_path(&gpus->group.processes[i]))
-            gpus->group.processes[i].path = staged;
+        if (device_path_at(gpus->group.processes[i].path)->hands_over)
+            gpus->group.processes[i].path = DEVICE_PATH_FALLBACK;
     }
     for (size_t i = 0; i < json_array_size(described); i++) {
         json_t *process = json_array_get(described, i);
+        int path = device_path_find(json_member_text(process, "memory_path"), NULL);
 
-        if (text_equal(json_string_value(json_object_get(process, "memory_path")),
-                       DEVICE_PATH_DIRECT))
+        if (device_path_at((size_t)path)->hands_over)
             (void)json_object_set_new(process, "memory_path", json_string(device_path_staged.name));
     }
     gpus->without_worker = true;

@@ -10,8 +10,7 @@
 #include "capture/gpu-worker.h"
 #include "cuda/devices.h"
 #include "cuda/gpu-memory.h"
-#include "gpumem/direct.h"
-#include "gpumem/storage.h"
+#include "gpumem/paths.h"
 #include "gpumem/unmovable.h"
 
 int capture_gpus_find(const struct capture_source *source, struct capture_gpus *gpus,
@@ -22,12 +21,7 @@ int capture_gpus_find(const struct capture_source *source, struct capture_gpus *
 
     for (size_t i = 0; i < tree->count; i++)
         pids[i] = tree->processes[i].pid;
-    /* The path "storage" has never been tried with a real driver, and can't be cancelled. So it
-     * needs this variable. */
-    if (text_equal(getenv("STASIS_CUSTOM_STORAGE"), "1"))
-        device_path_use_storage();
-    /* Registered last, so that it is preferred. */
-    device_path_use_direct();
+    device_paths_use_all();
     return cuda_group_find(&gpus->group, pids, tree->count, error);
 }
 
@@ -126,8 +120,7 @@ static void fill_preflight_request(const struct cuda_group *group,
     for (size_t i = 0; i < devices->use_count; i++)
         preflight->mps |= devices->uses[i].mps && cuda_group_contains(group, devices->uses[i].pid);
     for (size_t i = 0; i < group->count; i++)
-        preflight->device_memory_staged |=
-            device_path_at(group->processes[i].path) == &device_path_staged;
+        preflight->device_memory_staged |= device_path_at(group->processes[i].path)->stages;
 }
 
 /* A process opens the devices of all GPUs that it can see, so only its memory shows which ones it
@@ -179,7 +172,7 @@ int capture_gpus_check_paths(const struct capture_gpus *gpus, struct error *erro
         const struct cuda_process *process = &gpus->group.processes[i];
         struct gpumem_reply reply = {.objects = 0};
 
-        if (device_path_at(process->path) == &device_path_staged)
+        if (device_path_at(process->path)->stages)
             reply = shared_memory_of(process->pid);
         if ((reply.objects > 0 || reply.unmovable) &&
             !(gpus->without_worker && capture_can_stage(process->pid, &reply)))

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cuda/device-path.h"
 
-#include <assert.h>
 #include <errno.h>
 
 #include "basic/text.h"
 
-static const struct device_path_ops *paths[DEVICE_PATHS_MAX + 1] = {&device_path_staged};
-static size_t path_count = 1;
+static const struct device_path_ops *const only_staged[] = {&device_path_staged, NULL};
+static const struct device_path_ops *const *paths = only_staged;
 
 const struct device_path_ops *device_path_at(size_t index)
 {
-    return index < path_count ? paths[index] : NULL;
+    for (size_t i = 0; i < index; i++) {
+        if (!paths[i])
+            return NULL;
+    }
+    return paths[index];
 }
 
 int device_path_find(const char *name, struct error *error)
 {
-    for (size_t i = 0; i < path_count; i++) {
+    for (size_t i = 0; paths[i]; i++) {
         if (text_equal(paths[i]->name, name))
             return (int)i;
     }
@@ -26,9 +29,7 @@ int device_path_find(const char *name, struct error *error)
     return -ENOENT;
 }
 
-unsigned device_path_add(const struct device_path_ops *path)
+void device_paths_set(const struct device_path_ops *const *table)
 {
-    assert(path_count < DEVICE_PATHS_MAX);
-    paths[path_count] = path;
-    return (unsigned)path_count++;
+    paths = table;
 }

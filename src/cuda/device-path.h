@@ -22,7 +22,7 @@
 
 #include "cuda/action.h"
 
-enum { DEVICE_PATHS_MAX = 8 };
+enum { DEVICE_PATH_FALLBACK = 0 }; /* the number of the path that works for any process */
 
 /* A process that has CUDA state. */
 struct cuda_process {
@@ -43,6 +43,9 @@ struct device_group {
 
 struct device_path_ops {
     const char *name; /* as in manifests */
+
+    /* Optional: a capture chooses the path only if this environment variable is "1". */
+    const char *opt_in;
 
     /* Checks whether a process can use this path, and which thread has to run while its memory
      * moves. -ENODATA: it can't. */
@@ -106,7 +109,14 @@ struct device_path_ops {
     int (*check)(const struct cuda_driver *driver, struct error *error);
     void (*warm_up)(void);
 
-    /* Another leaf can recover a process with the files that `save` has written to the sink. */
+    /* The driver copies the memory into host memory of the process. */
+    bool stages;
+
+    /* The process has the GPU memory library, and hands its memory over (`get_memory_fd`). The
+     * operation itself copies it (gpumem/save.h, gpumem/load.h). */
+    bool hands_over;
+
+    /* `save` writes shards to the sink, with which another leaf can recover the process. */
     bool saves_to_sink;
 
     /* One leaf serves all GPUs. */
@@ -117,14 +127,14 @@ struct device_path_ops {
     bool resume_needs_threads;
 };
 
-/* Returns a path by its number, or NULL behind the last. Paths that were added later are
- * preferred. */
+/* Returns a path by its number, or NULL behind the last. */
 const struct device_path_ops *device_path_at(size_t index);
 
 /* Returns the number of a path by its name in a manifest, or -ENOENT "cuda-path-unknown". */
 int device_path_find(const char *name, struct error *error);
 
-/* Adds a path and returns its number. Call it before the first group is created. */
-unsigned device_path_add(const struct device_path_ops *path);
+/* Sets the table of paths, before the first group is created (gpumem/paths.h). It begins with
+ * "staged" and ends with NULL. A process gets the last path that it can use. */
+void device_paths_set(const struct device_path_ops *const *table);
 
 extern const struct device_path_ops device_path_staged;

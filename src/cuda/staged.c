@@ -199,4 +199,5 @@ const struct device_path_ops device_path_staged = {
     .load = staged_load,
     .resume = staged_resume,
     .abort = staged_abort,
+    .stages = true,
 };

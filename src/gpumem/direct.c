@@ -417,33 +417,24 @@ static int direct_hand_back(pid_t pid, int fd, struct error *error)
     return call_service(pid, GPUMEM_CONFIRM, 0, -1, NULL, error);
 }
 
-void device_path_use_direct(void)
-{
-    static const struct device_path_ops direct = {
-        .name = DEVICE_PATH_DIRECT,
-        .inspect = direct_inspect,
-        .admit_calls = direct_admit_calls,
-        .quiesce = direct_quiesce,
-        .get_memory_fd = direct_get_memory_fd,
-        .confirm_receipt = direct_confirm_receipt,
-        .track_process = direct_track_process,
-        .recover_all = direct_recover_all,
-        .hand_back = direct_hand_back,
-        .save = direct_save,
-        .release = direct_release,
-        .load = direct_load,
-        .resume = direct_resume,
-        .abort = direct_abort,
-        .resume_needs_threads = true,
-    };
-    static bool added;
-
-    if (!added) {
-        gpumem_set_client_id((uint32_t)getpid());
-        (void)device_path_add(&direct);
-    }
-    added = true;
-}
+const struct device_path_ops device_path_direct = {
+    .name = "direct",
+    .inspect = direct_inspect,
+    .admit_calls = direct_admit_calls,
+    .quiesce = direct_quiesce,
+    .get_memory_fd = direct_get_memory_fd,
+    .confirm_receipt = direct_confirm_receipt,
+    .track_process = direct_track_process,
+    .recover_all = direct_recover_all,
+    .hand_back = direct_hand_back,
+    .save = direct_save,
+    .release = direct_release,
+    .load = direct_load,
+    .resume = direct_resume,
+    .abort = direct_abort,
+    .resume_needs_threads = true,
+    .hands_over = true,
+};
 
 int direct_give_memory(pid_t pid, int vault, struct error *error)
 {

@@ -9,11 +9,7 @@
 
 #include "cuda/device-path.h"
 
-#define DEVICE_PATH_DIRECT "direct"
-
-/* Registers the path in this program. Call it before the first group is created. Further calls do
- * nothing. */
-void device_path_use_direct(void);
+extern const struct device_path_ops device_path_direct;
 
 /* Gives a restored process the memory that gpumem/load.h has loaded, and lets it use the driver
  * again. The process must not be stopped. The vault stays the caller's. Codes: see

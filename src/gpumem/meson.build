@@ -23,7 +23,7 @@ endif
 
 gpumem_lib = static_library('gpumem', 'buffer.c', 'client.c', 'direct.c', 'driver-functions.c',
   'fill.c', 'gpu.c', 'load.c',
-  'objects.c', 'pieces.c', 'resend.c', 'save.c', 'shared-objects.c', 'storage.c', 'storage-copy.c',
+  'objects.c', 'paths.c', 'pieces.c', 'resend.c', 'save.c', 'shared-objects.c', 'storage.c', 'storage-copy.c',
   'storage-files.c', 'unmovable.c', 'vault.c', 'zeros.c',
   include_directories: source_dir, dependencies: [basic, proc, copy, snapshot, cuda, jansson])
 gpumem = declare_dependency(link_with: gpumem_lib, include_directories: source_dir,

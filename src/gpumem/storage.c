@@ -302,26 +302,20 @@ static int storage_abort(const struct device_group *group, struct error *error)
     return first;
 }
 
-void device_path_use_storage(void)
-{
-    static const struct device_path_ops storage = {
-        .name = DEVICE_PATH_STORAGE,
-        .inspect = storage_inspect,
-        .quiesce = storage_quiesce,
-        .save = storage_save,
-        .release = storage_release,
-        .load = storage_load,
-        .resume = storage_resume,
-        .abort = storage_abort,
-        .check = cuda_driver_require_custom_storage,
-        .warm_up = storage_warm_up,
-        .track_process = storage_track_process,
-        .saves_to_sink = true,
-        .one_leaf = true,
-    };
-    static bool added;
-
-    if (!added)
-        (void)device_path_add(&storage);
-    added = true;
-}
+const struct device_path_ops device_path_storage = {
+    .name = "storage",
+    /* It has never been tried with a real driver, and can't be cancelled. */
+    .opt_in = "STASIS_CUSTOM_STORAGE",
+    .inspect = storage_inspect,
+    .quiesce = storage_quiesce,
+    .save = storage_save,
+    .release = storage_release,
+    .load = storage_load,
+    .resume = storage_resume,
+    .abort = storage_abort,
+    .check = cuda_driver_require_custom_storage,
+    .warm_up = storage_warm_up,
+    .track_process = storage_track_process,
+    .saves_to_sink = true,
+    .one_leaf = true,
+};

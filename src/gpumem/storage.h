@@ -13,8 +13,4 @@
 
 #include "cuda/device-path.h"
 
-#define DEVICE_PATH_STORAGE "storage"
-
-/* Registers the path in this program. Call it before the first group is created, and before paths
- * that are preferred to it are registered. Further calls do nothing. */
-void device_path_use_storage(void);
+extern const struct device_path_ops device_path_storage;

@@ -12,8 +12,7 @@
 #include "cuda/device-map.h"
 #include "cuda/devices.h"
 #include "cuda/gpu-memory.h"
-#include "gpumem/direct.h"
-#include "gpumem/storage.h"
+#include "gpumem/paths.h"
 #include "restore/steps.h"
 
 enum { PID_LIMIT = 4194304 }; /* PID_MAX_LIMIT of the kernel */
@@ -28,8 +27,7 @@ int restore_read_gpus(struct restore *restore, struct error *error)
     const json_t *list = json_object_get(read_cuda_description(restore), "processes");
     size_t count = json_array_size(list);
 
-    device_path_use_storage();
-    device_path_use_direct();
+    device_paths_use_all();
     for (size_t i = 0; i < count; i++) {
         const json_t *entry = json_array_get(list, i);
         json_int_t pid = json_integer_value(json_object_get(entry, "pid"));

@@ -26,8 +26,7 @@ static int read_targets(const struct restore *restore, struct restore_device_mem
         const json_t *process = json_array_get(list, i);
         struct device_target *target = &memory->targets[memory->count];
 
-        if (!text_equal(json_string_value(json_object_get(process, "memory_path")),
-                        DEVICE_PATH_DIRECT))
+        if (!device_path_at(restore->gpus.group.processes[i].path)->hands_over)
             continue;
         target->inner = (pid_t)json_integer_value(json_object_get(process, "pid"));
         r = device_objects_from_json(json_object_get(process, "device_objects"), &target->objects,

@@ -12,6 +12,7 @@
 #include "copy/parallel.h"
 #include "gpumem/direct.h"
 #include "gpumem/load.h"
+#include "gpumem/paths.h"
 #include "gpumem/save.h"
 #include "records/suspensions.h"
 #include "restore/steps.h"
@@ -62,8 +63,7 @@ static int read_suspension_record(struct resume *resume, struct error *error)
     const json_t *list = json_object_get(resume->record, "processes");
     size_t count = json_array_size(list);
 
-    /* The record names each path, and cuda_group_add() finds only those that are registered. */
-    device_path_use_direct();
+    device_paths_use_all();
     resume->targets = allocate((count + 1) * sizeof *resume->targets);
     resume->vaults = allocate((count + 1) * sizeof *resume->vaults);
     for (size_t i = 0; i < count; i++)

@@ -41,11 +41,6 @@ struct suspend {
     struct device_save *save;
 };
 
-static bool uses_direct_path(const struct cuda_process *process)
-{
-    return text_equal(device_path_at(process->path)->name, DEVICE_PATH_DIRECT);
-}
-
 static int measure_device_memory(struct suspend *suspend, pid_t pid, struct error *error)
 {
     CLEANUP(gpumem_disconnect) struct gpumem_client client = {.socket = -1};
@@ -76,7 +71,7 @@ static int check_suspend(struct suspend *suspend, struct error *error)
     if (r == 0 && found.mps)
         return error_set(error, "gpu-mps-in-use", 0, "The tree uses its GPU through an MPS server");
     for (size_t i = 0; r == 0 && i < group->count; i++) {
-        if (uses_direct_path(&group->processes[i]))
+        if (device_path_at(group->processes[i].path)->hands_over)
             r = measure_device_memory(suspend, group->processes[i].pid, error);
     }
     if (suspend->gpus.memory < suspend->bytes)
@@ -160,7 +155,7 @@ static int start_device_copy(struct suspend *suspend, struct error *error)
     for (size_t i = 0; r == 0 && i < group->count; i++) {
         struct device_source *source = &suspend->sources[suspend->count];
 
-        if (!uses_direct_path(&group->processes[i]))
+        if (!device_path_at(group->processes[i].path)->hands_over)
             continue;
         /* The same processes get the memory back, so the files use the pids of the record. */
         source->inner = group->processes[i].pid;

@@ -189,8 +189,11 @@ static void simple_command(const char *name, char **numbers, size_t count)
     if (strcmp(name, "start") == 0)
         result = cuda_group_start(&group, &error);
     else if (strcmp(name, "storage-path") == 0) {
-        device_path_use_storage();
-        result = 0;
+        static const struct device_path_ops *const paths[] = {&device_path_staged,
+                                                              &device_path_storage, NULL};
+
+        device_paths_set(paths);
+        result = setenv(device_path_storage.opt_in, "1", 1);
     } else if (strcmp(name, "second-path") == 0 && count == 1) {
         second_path_take(number_read(numbers[0]));
         result = 0;

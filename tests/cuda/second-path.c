@@ -103,8 +103,9 @@ static const struct device_path_ops second = {
 
 void second_path_take(pid_t pid)
 {
-    if (pid_count == 0)
-        (void)device_path_add(&second);
+    static const struct device_path_ops *const paths[] = {&device_path_staged, &second, NULL};
+
+    device_paths_set(paths);
     if (pid_count < PIDS_MAX)
         pids[pid_count++] = pid;
 }

@@ -4,7 +4,6 @@
 
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
-#include "gpumem/direct.h"
 #include "gpumem/unmovable.h"
 
 /* Only processes with the library can be asked. */
@@ -43,7 +42,7 @@ static void check_ranks_without_library(struct inspection *inspection)
     for (size_t i = 0; group && i < inspection->count; i++) {
         for (size_t k = 0; k < group->count; k++)
             count += group->processes[k].pid == inspection->processes[i].process->pid &&
-                     device_path_at(group->processes[k].path) == &device_path_staged &&
+                     device_path_at(group->processes[k].path)->stages &&
                      has_nccl(&inspection->processes[i]);
     }
     if (count > 1)
@@ -67,8 +66,7 @@ void check_gpus(struct inspection *inspection)
         const struct process *process =
             process_tree_find(&inspection->tree, group->processes[i].pid);
 
-        if (process &&
-            text_equal(device_path_at(group->processes[i].path)->name, DEVICE_PATH_DIRECT))
+        if (process && device_path_at(group->processes[i].path)->hands_over)
             check_shared_memory(inspection, process);
     }
 }

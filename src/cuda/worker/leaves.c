@@ -299,7 +299,7 @@ static void number_gpus(const struct worker_answer *answer)
     }
 }
 
-/* Asks the paths in turn, and begins with the one that was added last. */
+/* Asks the paths in turn, and begins with the last one. */
 int device_leaves_inspect(struct device_leaves *leaves, const struct cuda_process *processes,
                           size_t count, struct worker_answer *ret_answer, struct error *error)
 {
@@ -314,9 +314,12 @@ int device_leaves_inspect(struct device_leaves *leaves, const struct cuda_proces
     /* The first path works for every process with CUDA state. It gets the rest. */
     while (path-- > 0) {
         struct worker_request request = {.step = STEP_INSPECT, .processes = left, .directory = -1};
+        const char *opt_in = device_path_at(path)->opt_in;
         struct worker_answer part;
         int r;
 
+        if (opt_in && !text_equal(getenv(opt_in), "1"))
+            continue;
         for (size_t i = 0; i < count; i++) {
             if (found[i].pid == 0)
                 left[request.count++] =
