@@ -267,8 +267,7 @@ static bool is_node_name(const char *name)
 }
 
 /* Accepts what `snapshotctl --store` accepts, except relative paths: the agent has no working
- * directory that a user would know. The store has to be a directory, because each namespace has its
- * own store below it, and containers mount it. */
+ * directory that a user would know. A directory becomes a path, which containers can mount. */
 static int resolve_base_path(struct agent_settings *settings, struct error *error)
 {
     const char *url = settings->base_path;
@@ -281,9 +280,7 @@ static int resolve_base_path(struct agent_settings *settings, struct error *erro
     r = store_open(url, NULL, &store, error);
     if (r < 0)
         return error_wrap(error, r, "storage.basePath");
-    if (!store_staging_directory(store))
-        return refuse_setting(error, "storage.basePath", "the store must be a directory");
-    if (url[0] != '/') {
+    if (url[0] != '/' && store_directory(store)) {
         free(settings->base_path);
         settings->base_path = text_copy(store_name(store));
     }
@@ -342,7 +339,7 @@ int agent_settings_prepare_store(const struct agent_settings *settings, struct e
     CLEANUP(close_fd) int directory = -1;
     int r;
 
-    if (settings->pod_mount)
+    if (settings->pod_mount || settings->base_path[0] != '/') /* the URL of a remote store */
         return 0;
     r = directory_create_all(settings->base_path, 0700);
     if (r == 0) {

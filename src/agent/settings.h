@@ -19,7 +19,7 @@ struct agent_settings {
     char *restricted_namespace; /* $RESTRICTED_NAMESPACE; NULL: all */
     char *home_namespace;       /* of the agent, or the one that it is restricted to */
     bool of_chart;              /* `kubectl snapshot` finds this agent */
-    char *base_path;            /* directory of the snapshots */
+    char *base_path;            /* path or URL of the store */
     bool pod_mount;             /* in a volume of each pod, instead of the agent's own */
     char *state_directory;      /* for the journal and CRIU's logs; on a file system that a reboot
                                    clears, because no operation survives a reboot */

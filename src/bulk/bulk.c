@@ -13,6 +13,7 @@
 
 #include "basic/file.h"
 #include "basic/text.h"
+#include "blob/blob.h"
 #include "bulk/direct-reader.h"
 #include "bulk/writer.h"
 #include "copy/compression.h"
@@ -24,7 +25,7 @@ enum { CHECK_BYTES = 64 * 1024, STEP_BYTES = 256 * 1024, DISK_THREADS = 8 };
 
 struct bulk {
     const struct manifest *manifest;
-    const struct snapshot_source *source; /* for shards in a remote store; NULL: all are local */
+    struct blobs *source; /* for shards in a remote store; NULL: all are local */
     int index_fd;
     struct extent_index index;
     uint64_t *sizes; /* of the shards, from the manifest */
@@ -72,7 +73,7 @@ int snapshot_open_bulk(const struct snapshot *snapshot, struct bulk **ret_bulk, 
 
     bulk->index_fd = bulk->index.fd = -1;
     bulk->manifest = manifest;
-    bulk->source = snapshot_source(snapshot);
+    bulk->source = snapshot_blobs(snapshot)->remote ? snapshot_blobs(snapshot) : NULL;
     bulk->sizes = allocate((manifest->shard_count + 1) * sizeof *bulk->sizes);
     bulk->shards = allocate((manifest->shard_count + 1) * sizeof *bulk->shards);
     for (; bulk->count < manifest->shard_count; bulk->count++) {
@@ -161,9 +162,14 @@ int bulk_read_shard(const struct bulk *bulk, uint32_t shard, uint64_t offset, vo
     int fd = bulk_shard(bulk, shard);
     size_t done = 0;
 
-    if (fd == -EREMOTE)
-        return bulk->source->read_range(bulk->source->context, bulk->manifest->shards[shard]->path,
-                                        offset, buffer, length, ret_length, error);
+    if (fd == -EREMOTE) {
+        CLEANUP(close_blob) struct blob *blob = NULL;
+        int r = blob_open(bulk->source, bulk->manifest->shards[shard]->path, &blob);
+
+        if (r == 0)
+            r = blob_read(blob, offset, buffer, length, ret_length);
+        return r < 0 ? error_set(error, "snapshot-read", r, "Can't read shard %u", shard) : 0;
+    }
     if (fd < 0)
         return error_set(error, "snapshot-read", fd, "Can't open shard %u", (unsigned)shard);
     while (done < length) {

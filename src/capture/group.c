@@ -17,7 +17,7 @@ static int delete_incomplete_version(const struct capture_request *request, stru
 {
     CLEANUP(free_ptr)
     char *reference = request->version ? text_format("%s@%s", request->id, request->version) : NULL;
-    int r = reference && group_is_incomplete(request->store, reference)
+    int r = reference && group_is_incomplete(request->store, request->id, request->version)
                 ? store_delete(request->store, reference, error)
                 : 0;
 
@@ -37,7 +37,7 @@ int capture_group_join(struct capture *capture, struct error *error)
         return r;
     phases_next(&capture->phases, "wait for group");
     name = text_format("checkpoint.%s", request->group);
-    r = group_join(&(struct group_request){.store = store_name(request->store),
+    r = group_join(&(struct group_request){.store = request->store,
                                            .name = name,
                                            .member = request->member,
                                            .timeout_seconds = request->join_seconds

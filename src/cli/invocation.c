@@ -12,6 +12,7 @@
 #include "cli/suggest.h"
 #include "cli/value.h"
 #include "records/directory.h"
+#include "snapshot/snapshot.h"
 #include "store/store.h"
 
 /* The position of the parser in argv. */
@@ -407,9 +408,8 @@ int invocation_open_snapshot(const struct invocation *invocation, struct store *
 {
     int r = invocation_open_store(invocation, ret_store, error);
 
-    return r < 0
-               ? r
-               : store_materialize(*ret_store, operand_at(invocation, 0), -1, ret_snapshot, error);
+    return r < 0 ? r
+                 : store_materialize(*ret_store, operand_at(invocation, 0), ret_snapshot, error);
 }
 
 const char *operand_at(const struct invocation *invocation, size_t index)

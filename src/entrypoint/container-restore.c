@@ -24,7 +24,7 @@
 enum { STATUS_FAILED = 1, STATUS_USAGE = 2, LEVEL_DEFAULT = 2, TIMEOUT_DEFAULT = 600 };
 
 static const char usage[] =
-    "usage: container-restore --root DIR --snapshot ID [--marker FILE] [--logs DIR]\n"
+    "usage: container-restore --root STORE --snapshot ID [--marker FILE] [--logs DIR]\n"
     "                         [--criu-log FILE] [--criu-log-level 0..4] [--timeout SECONDS]\n"
     "       container-restore --explain CODE\n"
     "Restores a snapshot into the container in which it runs. restore-entrypoint starts it.\n"
@@ -148,13 +148,17 @@ static int restore_here(struct container_restore_request *request)
     CLEANUP(free_store) struct store *store = NULL;
     static const struct reporter_operations operations = {.note = print_note};
     static struct reporter reporter = {&operations};
+    CLEANUP(free_ptr) char *scratch = text_format("%s/scratch", installation_run_directory());
     struct container_restore_result result = {0};
     struct error error = ERROR_INIT;
     int r = own_container_prepare(installation_run_directory(), &error), status = 0;
 
     interrupt_catch();
     if (r == 0)
-        r = store_open(request->options.state, NULL, &store, &error);
+        r = store_open(request->options.state, &(struct store_options){.scratch = scratch}, &store,
+                       &error);
+    if (r == 0)
+        request->options.state = store_staging_directory(store);
     request->options.store = store;
     request->options.reporter = &reporter;
     if (r == 0)

@@ -153,11 +153,21 @@ static bool has_complete_snapshot(int directory, const char *where, char **ret_r
     return true;
 }
 
+bool snapshot_location_is_url(const struct snapshot_location *location)
+{
+    return location->root[0] != '/' && strstr(location->root, "://");
+}
+
 bool snapshot_is_there(const struct snapshot_location *location, char **ret_reason)
 {
     CLEANUP(free_ptr) char *where = text_format("%s/%s", location->root, location->id);
-    CLEANUP(close_fd) int directory = open(where, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(close_fd) int directory = -1;
 
+    if (snapshot_location_is_url(location)) {
+        *ret_reason = text_format("there may be a snapshot in %s, which is not a path", where);
+        return true; /* the restore can read it, and reports a missing snapshot */
+    }
+    directory = open(where, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0 && errno == EACCES) {
         *ret_reason =
             text_format("there may be a snapshot in %s, but this user can't read it", where);

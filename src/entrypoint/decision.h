@@ -21,8 +21,12 @@ int snapshot_location_parse(const char *path, struct snapshot_location *ret_loca
 int snapshot_location_named(const struct settings *settings, struct snapshot_location *ret_location,
                             char **ret_reason);
 
+/* Whether the store has a URL. Then only an agent or container-restore can read it. */
+bool snapshot_location_is_url(const struct snapshot_location *location);
+
 /* Whether a complete snapshot exists there: checkpoint.done reports success, and at least one
- * version is complete. `*ret_reason` explains the answer for the log; the caller frees it. */
+ * version is complete. True if this program can't read the store. `*ret_reason` explains the answer
+ * for the log; the caller frees it. */
 bool snapshot_is_there(const struct snapshot_location *location, char **ret_reason);
 
 /* The decision of smart-entrypoint: true for a restore, false for a cold start. `*ret_reason`

@@ -232,7 +232,8 @@ static bool snapshot_has_appeared(struct entrypoint *self)
  * restore it. */
 static bool has_store(const struct entrypoint *self)
 {
-    return self->location.root && faccessat(AT_FDCWD, self->location.root, F_OK, 0) == 0;
+    return self->location.root && (snapshot_location_is_url(&self->location) ||
+                                   faccessat(AT_FDCWD, self->location.root, F_OK, 0) == 0);
 }
 
 static bool is_only_here(const struct entrypoint *self)

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/file.h>
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
@@ -66,14 +65,4 @@ int snapshot_reference_parse(const char *reference, char **ret_id, char **ret_ve
 const char *snapshot_write_code(int number)
 {
     return copy_write_code(number, "snapshot-write");
-}
-
-bool snapshot_lock(int fd, int operation)
-{
-    int r;
-
-    do
-        r = flock(fd, operation);
-    while (r < 0 && errno == EINTR);
-    return r == 0;
 }

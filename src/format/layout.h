@@ -27,7 +27,3 @@ int snapshot_reference_parse(const char *reference, char **ret_id, char **ret_ve
 /* Returns the error code for a failed write to a snapshot: "disk-full" if the disk is full, else
  * "snapshot-write". */
 const char *snapshot_write_code(int number);
-
-/* Locks a file with flock(2); `operation` decides whether it waits. Returns false if another
- * process has the lock, or if the file system does not support locks. */
-bool snapshot_lock(int fd, int operation);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state of a member, in its file:
+ * The state of a member is a JSON object. Its entry on the board has the rank as its name.
  *
  *   token     random, and new each time that it joins
- *   members   the tokens that it has seen in all files, by rank
+ *   members   the tokens that it has seen in all entries, by rank
  *   step      how many exchanges it has begun
  *   value     its value for that exchange
  *   previous  its value for the one before, in which others may still be
  *   left      when it has left: {"code", "message"} of its failure, or {}
  *
- * The session begins when all members have the same list. A file that an earlier session has left
+ * The session begins when all members have the same list. An entry that an earlier session has left
  * behind can't have it, because it lacks the new tokens.
  */
 #include "group/session.h"
@@ -28,13 +28,15 @@
 #include "basic/leaf.h"
 #include "basic/text.h"
 #include "cuda/worker/leaf.h"
-#include "group/member-file.h"
 #include "proc/thread-id.h"
+#include "store/board.h"
+#include "store/store.h"
 
 enum { POLL_MAXIMUM_MSEC = 100, LEAVE_SECONDS = 2 };
 
 struct group {
-    struct group_directory directory;
+    struct board board;
+    char *name; /* of the board */
     struct group_member member;
     bool shares_codes;
     json_t *state;
@@ -43,13 +45,52 @@ struct group {
     struct leaf guard;
 };
 
-static void remove_own_file(const struct group *group)
+/* Returns a new array with the states of `count` members from rank `first` on. A state that is
+ * missing or invalid is null. */
+static json_t *read_states(const struct group *group, unsigned first, unsigned count)
 {
-    member_file_remove(&group->directory, group->member.rank,
-                       json_object_get(group->state, "token"));
+    char *names[GROUP_SIZE_MAXIMUM] = {NULL}, *texts[GROUP_SIZE_MAXIMUM];
+    json_t *states = json_array();
+
+    for (unsigned i = 0; i < count; i++)
+        names[i] = text_format("%u", first + i);
+    board_list(&group->board, (const char *const *)names, count, texts);
+    for (unsigned i = 0; i < count; i++) {
+        json_t *state = texts[i] ? json_loads(texts[i], 0, NULL) : NULL;
+
+        (void)json_array_append_new(states, state ? state : json_null());
+        free(texts[i]);
+        free(names[i]);
+    }
+    return states;
 }
 
-/* Removes the file of a member that was killed. Otherwise the workloads of the other members would
+/* Returns one of the states if its member is in the same session, else NULL. */
+static const json_t *state_in_session(const struct group *group, const json_t *states, size_t index)
+{
+    const json_t *state = json_array_get(states, index);
+
+    return json_equal(json_object_get(state, "members"), json_object_get(group->state, "members"))
+               ? state
+               : NULL;
+}
+
+/* A member of a newer session may have replaced the entry, which then has another token. */
+static void remove_member_entry(const struct group *group, unsigned rank, const json_t *token)
+{
+    CLEANUP(free_ptr) char *name = text_format("%u", rank);
+    json_auto_t *states = read_states(group, rank, 1);
+
+    if (json_equal(json_object_get(json_array_get(states, 0), "token"), token))
+        (void)board_put(&group->board, name, NULL);
+}
+
+static void remove_own_entry(const struct group *group)
+{
+    remove_member_entry(group, group->member.rank, json_object_get(group->state, "token"));
+}
+
+/* Removes the entry of a member that was killed. Otherwise the workloads of the other members would
  * stay frozen until their time limit. */
 static int guard_membership(int socket, void *context)
 {
@@ -60,7 +101,7 @@ static int guard_membership(int socket, void *context)
     owner = pidfd_of(group->owner);
     if (owner >= 0)
         (void)fd_wait(owner, POLLIN, -1);
-    remove_own_file(group);
+    remove_own_entry(group);
     return 0;
 }
 
@@ -68,27 +109,19 @@ static void group_free(struct group *group)
 {
     leaf_done(&group->guard);
     json_decref(group->state);
-    free(group->directory.name);
+    free(group->name);
     free(group);
 }
 
 static int write_own_state(const struct group *group, struct error *error)
 {
-    int r = member_file_write(&group->directory, group->member.rank, group->state);
+    CLEANUP(free_ptr) char *name = text_format("%u", group->member.rank);
+    CLEANUP(free_ptr) char *text = json_dumps(group->state, JSON_COMPACT);
+    int r = text ? board_put(&group->board, name, text) : -ENOMEM;
 
     return r < 0 ? error_set(error, "group-store", r, "Can't write the state of the group to '%s'",
-                             group->directory.store)
+                             store_name(group->board.store))
                  : 0;
-}
-
-/* Returns the state of a member if it is in the same session, else NULL. */
-static json_t *read_member_state(const struct group *group, unsigned rank)
-{
-    json_auto_t *state = member_file_read(&group->directory, rank);
-
-    return json_equal(json_object_get(state, "members"), json_object_get(group->state, "members"))
-               ? json_incref(state)
-               : NULL;
 }
 
 /* Most waits are short, and workloads are frozen meanwhile. So the pause grows with the wait. */
@@ -102,8 +135,8 @@ static void pause_polling(uint64_t begun_usec)
 static int report_absent_member(const struct group *group, unsigned rank, unsigned seconds,
                                 struct error *error)
 {
-    json_auto_t *state = member_file_read(&group->directory, rank);
-    size_t size = json_array_size(json_object_get(state, "members"));
+    json_auto_t *states = read_states(group, rank, 1);
+    size_t size = json_array_size(json_object_get(json_array_get(states, 0), "members"));
 
     if (size > 0 && size != group->member.size)
         return error_set(error, "group-mismatch", 0,
@@ -117,17 +150,17 @@ static int report_absent_member(const struct group *group, unsigned rank, unsign
 /* Updates this member's list. `ret_absent`: a member that does not have the same one, or -1. */
 static int update_member_list(struct group *group, int *ret_absent, struct error *error)
 {
-    json_auto_t *own = member_file_read(&group->directory, group->member.rank);
-    json_auto_t *tokens = json_array();
+    json_auto_t *states = read_states(group, 0, group->member.size), *tokens = json_array();
+    const json_t *own = json_array_get(states, group->member.rank);
     json_t *token = json_object_get(group->state, "token");
     int missing = -1, differs = -1;
 
-    if (own && !json_equal(json_object_get(own, "token"), token))
+    if (!json_is_null(own) && !json_equal(json_object_get(own, "token"), token))
         return error_set(error, "group-mismatch", 0,
                          "Another workload has joined the group as member %u", group->member.rank);
     for (unsigned rank = 0; rank < group->member.size; rank++) {
-        json_auto_t *state = rank == group->member.rank ? json_incref(group->state)
-                                                        : member_file_read(&group->directory, rank);
+        const json_t *state =
+            rank == group->member.rank ? group->state : json_array_get(states, rank);
         json_t *seen = json_object_get(state, "token");
 
         (void)json_array_append(tokens, json_is_string(seen) ? seen : json_null());
@@ -138,7 +171,7 @@ static int update_member_list(struct group *group, int *ret_absent, struct error
             differs = (int)rank;
     }
     *ret_absent = missing >= 0 ? missing : differs;
-    if (own && json_equal(tokens, json_object_get(group->state, "members")))
+    if (!json_is_null(own) && json_equal(tokens, json_object_get(group->state, "members")))
         return 0;
     if (*ret_absent < 0) /* the new list has to be compared */
         *ret_absent = (int)group->member.rank;
@@ -172,7 +205,7 @@ int group_join(const struct group_request *request, struct group **ret_group, st
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random)
         return error_set(error, "system", errno, "Can't get a random number");
     group = allocate(sizeof *group);
-    *group = (struct group){.directory = {request->store, text_copy(request->name)},
+    *group = (struct group){.name = text_copy(request->name),
                             .member = request->member,
                             .shares_codes = request->shares_codes,
                             .state = json_object(),
@@ -180,13 +213,13 @@ int group_join(const struct group_request *request, struct group **ret_group, st
                             .guard = LEAF_INIT};
     (void)json_object_set_new(group->state, "token",
                               json_sprintf("%016llx%016llx", random[0], random[1]));
-    (void)directory_create_all(request->store, 0700); /* the first write reports a failure */
-    /* The guard starts before the file exists, so this process may be killed at any time. */
+    group->board = (struct board){request->store, BOARD_GROUP, group->name};
+    /* The guard starts before the entry exists, so this process may be killed at any time. */
     r = leaf_start(guard_membership, group, LEAF_OUTLIVES_PARENT, &group->guard, error);
     if (r == 0)
         r = await_members(group, request->timeout_seconds, error);
     if (r < 0) {
-        remove_own_file(group);
+        remove_own_entry(group);
         group_free(group);
         return r;
     }
@@ -215,10 +248,10 @@ static int report_member_failure(const struct group *group, unsigned rank, const
 }
 
 /* Returns 1 and sets the member's entry of `values` if it has begun the current exchange. */
-static int read_member_value(const struct group *group, unsigned rank, json_t *values,
-                             struct error *error)
+static int read_member_value(const struct group *group, const json_t *states, unsigned rank,
+                             json_t *values, struct error *error)
 {
-    json_auto_t *state = read_member_state(group, rank);
+    const json_t *state = state_in_session(group, states, rank);
     json_int_t step = json_integer_value(json_object_get(state, "step"));
     const json_t *left = json_object_get(state, "left");
 
@@ -237,8 +270,10 @@ static int read_member_value(const struct group *group, unsigned rank, json_t *v
  * exchange, so this one should not act on it either. But others may have done so. */
 static int check_withdrawals(const struct group *group, struct error *error)
 {
+    json_auto_t *states = read_states(group, 0, group->member.size);
+
     for (unsigned rank = 0; rank < group->member.size; rank++) {
-        json_auto_t *state = read_member_state(group, rank);
+        const json_t *state = state_in_session(group, states, rank);
         const json_t *left = json_object_get(state, "left");
 
         if (json_object_get(left, "code")) {
@@ -257,10 +292,11 @@ static int await_values(const struct group *group, json_t *values, unsigned seco
     uint64_t begun = clock_now_usec();
 
     for (;;) {
+        json_auto_t *states = read_states(group, 0, group->member.size);
         int late = -1, r;
 
         for (unsigned rank = 0; rank < group->member.size; rank++) {
-            r = arrived[rank] ? 1 : read_member_value(group, rank, values, error);
+            r = arrived[rank] ? 1 : read_member_value(group, states, rank, values, error);
             if (r < 0)
                 return r;
             arrived[rank] = r > 0;
@@ -300,13 +336,14 @@ int group_exchange(struct group *group, json_t *value, unsigned timeout_seconds,
 }
 
 /* Waits a moment for the other members to leave. If this one joined a new session at once, it would
- * replace its file before they have read it. */
+ * replace its entry before they have read it. */
 static bool await_departures(const struct group *group)
 {
     uint64_t begun = clock_now_usec();
 
     for (unsigned rank = 0; rank < group->member.size;) {
-        json_auto_t *state = read_member_state(group, rank);
+        json_auto_t *states = read_states(group, rank, 1);
+        const json_t *state = state_in_session(group, states, 0);
 
         if (!state || json_object_get(state, "left"))
             rank++;
@@ -321,7 +358,7 @@ static bool await_departures(const struct group *group)
 void group_leave(struct group *group, const struct error *failure)
 {
     CLEANUP(free_ptr) char *message = NULL;
-    json_auto_t *own = group ? read_member_state(group, group->member.rank) : NULL;
+    json_auto_t *own = group ? read_states(group, group->member.rank, 1) : NULL;
 
     if (!group)
         return;
@@ -330,15 +367,15 @@ void group_leave(struct group *group, const struct error *failure)
     (void)json_object_set_new(
         group->state, "left",
         json_build("{ss* ss*}", "code", failure ? failure->code : NULL, "message", message));
-    /* Without `own`, the file may belong to a newer session and must not be overwritten. If the
-     * write fails, a missing file also shows the others that this member has gone. */
-    if (own && write_own_state(group, NULL) < 0)
-        remove_own_file(group);
-    /* A member that is late reads the reason afterwards, and then removes the files. */
+    /* An entry of a newer session must not be overwritten. If the
+     * write fails, a missing entry also shows the others that this member has gone. */
+    if (state_in_session(group, own, 0) && write_own_state(group, NULL) < 0)
+        remove_own_entry(group);
+    /* A member that is late reads the reason afterwards, and then removes the entries. */
     if (await_departures(group)) {
         for (unsigned rank = 0; rank < group->member.size; rank++)
-            member_file_remove(&group->directory, rank,
-                               json_array_get(json_object_get(group->state, "members"), rank));
+            remove_member_entry(group, rank,
+                                json_array_get(json_object_get(group->state, "members"), rank));
     }
     group_free(group);
 }

@@ -2,7 +2,8 @@
 /*
  * Keeps the checkpoints or restores of several workloads in step (docs/groups.md). The members may
  * be on different machines. They need no connection to each other and no leader, only the same
- * store: each one writes its progress to a file there, and reads those of the others.
+ * store: each one shows its progress on a board there (store/board.h), and reads those of the
+ * others.
  */
 #pragma once
 
@@ -14,9 +15,11 @@
 
 enum { GROUP_JOIN_SECONDS = 600 };
 
+struct store;
+
 struct group_request {
-    const char *store; /* an absolute path; borrowed until group_leave() */
-    const char *name;  /* a file name, the same for all members */
+    struct store *store; /* borrowed until group_leave() */
+    const char *name;    /* a file name, the same for all members */
     struct group_member member;
     unsigned timeout_seconds; /* for all members to join */
     /* The failure of another member has the same code here, instead of "group-failed". So all
@@ -26,7 +29,7 @@ struct group_request {
 
 struct group;
 
-/* Waits until all members have joined. Files of earlier sessions don't count. "group-timeout",
+/* Waits until all members have joined. Entries of earlier sessions don't count. "group-timeout",
  * "group-mismatch", "group-store", "interrupted". */
 int group_join(const struct group_request *request, struct group **ret_group, struct error *error);
 

@@ -39,8 +39,7 @@ int restore_group_join(struct restore *restore, struct error *error)
 {
     const struct restore_options *options = restore->options;
     const struct group_record *record = &restore->group_record;
-    struct group_request request = {.store = store_name(options->store),
-                                    .timeout_seconds = GROUP_JOIN_SECONDS};
+    struct group_request request = {.store = options->store, .timeout_seconds = GROUP_JOIN_SECONDS};
     CLEANUP(free_ptr) char *name = NULL;
     int r = options->alone ? 0
                            : group_record_read(snapshot_manifest(restore->snapshot),

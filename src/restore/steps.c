@@ -46,7 +46,7 @@ int restore_open(struct restore *restore, struct error *error)
     if (r < 0)
         return r;
     restore->oom_kills = oom_kill_count();
-    r = store_materialize(options->store, options->reference, -1, &restore->snapshot, error);
+    r = store_materialize(options->store, options->reference, &restore->snapshot, error);
     if (r < 0)
         return r;
     r = restore_group_join(restore, error);
@@ -168,8 +168,7 @@ int restore_lock_images(struct restore *restore, struct error *error)
         return 0;
     /* CRIU gives deleted files the same temporary names in each restore, so two at a time would
      * collide. */
-    restore->lock =
-        file_open_beneath(snapshot_stored(restore->snapshot), "criu", O_RDONLY | O_DIRECTORY, 0);
+    restore->lock = snapshot_open_lock(restore->snapshot);
     if (restore->lock < 0)
         return error_set(error, "snapshot-read", restore->lock, "Can't open the images");
     r = lock_wait(restore->lock, error);
@@ -225,9 +224,10 @@ static int finish_verification(struct restore *restore, struct error *error)
     int r;
 
     if (!restore->verification)
-        return 0;
+        return snapshot_check_view(restore->snapshot, error);
     r = snapshot_verify_finish(restore->verification, &report, error);
-    return check_report(r, &report, error);
+    r = check_report(r, &report, error);
+    return r < 0 ? r : snapshot_check_view(restore->snapshot, error);
 }
 
 /* CRIU does not notice a process that is killed while it waits for Stasis, as by the OOM killer.

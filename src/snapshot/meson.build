@@ -1,5 +1,5 @@
 snapshot_lib = static_library('snapshot',
-  'materialize.c', 'pin.c', 'prefetch.c', 'read-ahead.c',
+  'fetch.c', 'pin.c', 'prefetch.c', 'read-ahead.c',
   'restore-view.c', 'seal.c', 'seal-ahead.c', 'snapshot.c', 'verify.c',
   'working-directory.c', 'writer.c',
   include_directories: source_dir, dependencies: store)

@@ -17,6 +17,7 @@
 #include "basic/ipc.h"
 #include "basic/leaf.h"
 #include "basic/text.h"
+#include "blob/blob.h"
 #include "format/layout.h"
 #include "format/manifest.h"
 #include "proc/maps.h"
@@ -96,8 +97,12 @@ int snapshot_pin(const struct snapshot *snapshot, unsigned seconds, unsigned per
                  struct error *error)
 {
     CLEANUP(leaf_abandon) struct leaf leaf = LEAF_INIT;
-    int result = -ECHILD, r = check_lock_limit(snapshot, percent, error);
+    int result = -ECHILD, r;
 
+    if (snapshot_blobs(snapshot)->remote)
+        return error_set(error, "prefetch-pin", 0, "The files of %s are not on this machine",
+                         snapshot_path(snapshot));
+    r = check_lock_limit(snapshot, percent, error);
     if (r == 0)
         r = leaf_start(keep_files_locked, &(struct pin){snapshot, seconds}, LEAF_OUTLIVES_PARENT,
                        &leaf, error);

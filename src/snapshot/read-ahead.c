@@ -6,6 +6,7 @@
 #include <sys/statfs.h>
 
 #include "basic/text.h"
+#include "blob/blob.h"
 #include "bulk/bulk.h"
 #include "bulk/direct-reader.h"
 #include "copy/parallel.h"
@@ -72,7 +73,7 @@ struct helper *snapshot_read_ahead(const struct snapshot *snapshot)
     struct statfs fs;
 
     if (snapshot_contents(snapshot)->bulk_index && snapshot_bytes(snapshot) >= SNAPSHOT_MINIMUM &&
-        !snapshot_source(snapshot) && fstatfs(snapshot_stored(snapshot), &fs) == 0 &&
+        !snapshot_blobs(snapshot)->remote && fstatfs(snapshot_stored(snapshot), &fs) == 0 &&
         fs.f_type != TMPFS_MAGIC)
         (void)helper_start(run_read_ahead, (void *)(uintptr_t)snapshot, HELPER_IS_SILENT, &helper,
                            NULL);

@@ -8,10 +8,15 @@
  * To prevent this, the restore opens each file in the store only once. Small files, and all images
  * that describe processes, are copied to a file system in memory. Large files with plain data
  * (memory, archives) are mounted there, so that the name in the view always refers to the same
- * file. Other users can still change the data in these files, but this data came from them in the
- * first place. The contents of deleted files are such data, too. But before a restore into a
- * container, their descriptions in the same images are compared with the rights of the target. So
- * these images are then copied as well.
+ * file. The contents of deleted files are such data, too. But before a restore into a container,
+ * their descriptions in the same images are compared with the rights of the target. So these images
+ * are then copied as well.
+ *
+ * Other users could still write into a mounted file. That does not matter for shards, whose extents
+ * are checked as they are loaded. Copying the other files would take too long, so the view takes a
+ * read lease of each (fcntl(2)). The kernel grants it only if nobody has the file open for writing,
+ * and revokes it before anybody can. Network file systems have no such leases, so there only the
+ * time of the last modification is compared.
  *
  * The file system is not attached to any path. It exists as long as a descriptor of it is open, and
  * `..` does not lead out of it.
@@ -22,6 +27,7 @@
 #include <fcntl.h>
 #include <linux/mount.h>
 #include <sched.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -36,11 +42,19 @@
 #include "basic/text.h"
 #include "copy/file.h"
 #include "format/manifest.h"
+#include "store/scratch.h"
 
 enum {
     COPIED_TOGETHER =
         2 << 20, /* if all files are smaller than this, copying is faster than mounting */
     COPIED_ALONE = 64 << 10, /* otherwise only files up to this size are copied */
+    LEASES_MAXIMUM = 256,    /* each needs a descriptor */
+};
+
+struct watched_file {
+    const char *path;
+    struct stat stat;
+    int lease; /* -1: none */
 };
 
 struct view_files {
@@ -48,11 +62,15 @@ struct view_files {
     const struct manifest *manifest;
     bool contained;   /* the snapshot can be restored into a container */
     uint64_t maximum; /* size up to which files with plain data are copied instead of mounted */
+    bool *mounted;    /* for each file of the manifest */
 };
 
-/* These images determine what CRIU does, so they must not change after they were checked. */
+/* These images determine what CRIU does, so they must not change after they were checked. The
+ * indexes of device memory are still read after restore_view_check(). */
 static bool is_description(const struct view_files *files, const struct manifest_file *file)
 {
+    if (text_ends_with(file->path, "/bulk/index"))
+        return true;
     return text_starts_with(file->path, "criu/") && !text_starts_with(file->path, "criu/pages-") &&
            (files->contained || !text_starts_with(file->path, "criu/ghost-file-"));
 }
@@ -69,11 +87,6 @@ static uint64_t copied_maximum(const struct view_files *files)
     return together <= COPIED_TOGETHER ? COPIED_TOGETHER : COPIED_ALONE;
 }
 
-static bool is_copied(const struct view_files *files, const struct manifest_file *file)
-{
-    return is_description(files, file) || file->bytes <= files->maximum;
-}
-
 /* Opens a file in the store if its type and size match the manifest. Otherwise returns -1: the view
  * then lacks the file, and the verification of the snapshot reports what is wrong. */
 static int open_stored_file(int stored, const struct manifest_file *file, int flags)
@@ -84,6 +97,36 @@ static int open_stored_file(int stored, const struct manifest_file *file, int fl
     if (fd < 0 || fstat(fd, &st) < 0 || !S_ISREG(st.st_mode) || (uint64_t)st.st_size != file->bytes)
         return -1;
     return steal_fd(&fd);
+}
+
+/* Returns false if a process has the file open for writing, so that it has to be copied. */
+static bool watch_file(int stored, const struct manifest_file *file, struct restore_view *view)
+{
+    CLEANUP(close_fd) int fd = open_stored_file(stored, file, O_RDONLY | O_NOCTTY | O_NONBLOCK);
+    struct watched_file watched = {.path = file->path, .lease = -1};
+
+    if (fd < 0 || fstat(fd, &watched.stat) < 0)
+        return false;
+    /* The kernel reports a revoked lease with a signal. This one is ignored by default. */
+    if (view->count < LEASES_MAXIMUM && scratch_locks_reach_all(fd) &&
+        fcntl(fd, F_SETSIG, SIGURG) == 0) {
+        if (fcntl(fd, F_SETLEASE, F_RDLCK) == 0)
+            watched.lease = steal_fd(&fd);
+        else if (errno == EAGAIN)
+            return false;
+    }
+    view->files[view->count++] = watched;
+    return true;
+}
+
+static void choose_mounted_files(const struct view_files *files, struct restore_view *view)
+{
+    for (size_t i = 0; i < files->manifest->file_count; i++) {
+        const struct manifest_file *file = &files->manifest->files[i];
+
+        files->mounted[i] = !is_description(files, file) && file->bytes > files->maximum &&
+                            (file->shard || watch_file(files->stored, file, view));
+    }
 }
 
 static int create_view_file(int view, const char *path)
@@ -98,7 +141,7 @@ static int copy_files(const struct view_files *files, struct error *error)
         CLEANUP(close_fd) int from = -1, to = -1;
         int r;
 
-        if (!is_copied(files, file))
+        if (files->mounted[i])
             continue;
         from = open_stored_file(files->stored, file, O_RDONLY | O_NOCTTY | O_NONBLOCK);
         if (from < 0)
@@ -156,7 +199,7 @@ static int mount_files(const struct view_files *files)
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < manifest->file_count; i++) {
-        if (!is_copied(files, &manifest->files[i]))
+        if (files->mounted[i])
             r = mount_file(files->stored, files->view, &manifest->files[i]);
     }
     return r;
@@ -229,9 +272,13 @@ static int add_large_files(const struct view_files *files, int *tree, struct err
     return 0;
 }
 
-int restore_view_create(int stored, const struct manifest *manifest, struct error *error)
+int restore_view_create(int stored, const struct manifest *manifest, struct restore_view *ret_view,
+                        struct error *error)
 {
+    CLEANUP(restore_view_done) struct restore_view view = RESTORE_VIEW_INIT;
+    CLEANUP(free_ptr) bool *mounted = allocate((manifest->file_count + 1) * sizeof *mounted);
     struct view_files files = {.stored = stored,
+                               .mounted = mounted,
                                .manifest = manifest,
                                .contained = json_object_get(manifest->json, "container") != NULL};
     /* The size of the snapshot is not trusted, so the file system is limited to a quarter of the
@@ -245,10 +292,62 @@ int restore_view_create(int stored, const struct manifest *manifest, struct erro
         return error_set(error, "image-view", tree, "Can't create a file system in memory");
     files.view = tree;
     files.maximum = copied_maximum(&files);
+    view.files = allocate((manifest->file_count + 1) * sizeof *view.files);
+    choose_mounted_files(&files, &view);
     r = make_directories(tree, manifest, error);
     if (r == 0)
         r = copy_files(&files, error);
     if (r == 0 && files.maximum == COPIED_ALONE)
         r = add_large_files(&files, &tree, error);
-    return r < 0 ? r : steal_fd(&tree);
+    if (r < 0)
+        return r;
+    view.root = steal_fd(&tree);
+    *ret_view = view;
+    view = RESTORE_VIEW_INIT;
+    return 0;
+}
+
+static bool is_unchanged(int root, const struct watched_file *file)
+{
+    struct stat st;
+
+    /* The name may have been exchanged before it was mounted. */
+    if (fstatat(root, file->path, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_dev != file->stat.st_dev ||
+        st.st_ino != file->stat.st_ino)
+        return false;
+    if (file->lease >= 0)
+        return fcntl(file->lease, F_GETLEASE) == F_RDLCK;
+    return st.st_mtim.tv_sec == file->stat.st_mtim.tv_sec &&
+           st.st_mtim.tv_nsec == file->stat.st_mtim.tv_nsec;
+}
+
+static void stop_watching(struct restore_view *view)
+{
+    for (; view->count > 0; view->count--) {
+        int *lease = &view->files[view->count - 1].lease;
+
+        /* Closing is not enough, because children have inherited the descriptor. */
+        if (*lease >= 0)
+            (void)fcntl(*lease, F_SETLEASE, F_UNLCK);
+        close_fd(lease);
+    }
+    free(STEAL_PTR(view->files));
+}
+
+int restore_view_check(struct restore_view *view, struct error *error)
+{
+    for (size_t i = 0; i < view->count; i++) {
+        if (!is_unchanged(view->root, &view->files[i]))
+            return error_set(error, "snapshot-read", 0,
+                             "Another process has written to '%s' during the restore",
+                             view->files[i].path);
+    }
+    stop_watching(view);
+    return 0;
+}
+
+void restore_view_done(struct restore_view *view)
+{
+    stop_watching(view);
+    close_fd(&view->root);
 }

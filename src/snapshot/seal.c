@@ -319,7 +319,7 @@ int seal_sync_directories(const struct seal *seal, int directory, struct error *
         if (r < 0)
             return r;
     }
-    return sync_path(directory, ".", O_DIRECTORY, error);
+    return 0;
 }
 
 json_t *seal_files_json(const struct seal *seal)

@@ -41,7 +41,7 @@ struct seal {
 int seal_update(struct seal *seal, int directory, unsigned threads, const struct progress *progress,
                 struct error *error);
 
-/* Syncs `directory` and all directories below it to the disk. */
+/* Syncs all directories below `directory` to the disk. */
 int seal_sync_directories(const struct seal *seal, int directory, struct error *error);
 
 /* Return the members "files" and "directories" of the manifest, as new references. */

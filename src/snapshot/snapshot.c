@@ -1,87 +1,105 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "snapshot/snapshot.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/mount.h>
-#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 
 #include "basic/file.h"
+#include "basic/installation.h"
 #include "basic/mount.h"
 #include "basic/text.h"
+#include "blob/file.h"
 #include "format/layout.h"
 #include "format/manifest.h"
+#include "snapshot/fetch.h"
 #include "snapshot/restore-view.h"
+#include "store/scratch.h"
+#include "store/staging.h"
+#include "store/store.h"
+#include "store/version.h"
 
 struct snapshot {
-    int directory;
-    int view; /* private view for a restore; -1: files are read from `directory` */
+    int directory;                /* of the version, with its lease; or the copy in `staging` */
+    struct store_version *remote; /* the lease of a remote store; else NULL */
+    struct staging staging;
+    struct restore_view view; /* without one, files are read from `directory` */
+    struct blobs *blobs;
+    struct blobs *view_blobs; /* NULL: there is no view, or it lacks the shards */
     char *path;
     char *id;
     char *version;
     struct manifest *manifest;
-    struct snapshot_source source; /* all NULL: the shards are in `directory` */
 };
 
-static int report_unreadable(const char *name, int number, struct error *error)
-{
-    /* These mean that the file is missing, too large or not a regular file. Others are errors of
-     * the disk or of permissions, which do not prove that the snapshot is damaged. */
-    bool damaged = number == -ENOENT || number == -EFBIG || number == -ELOOP || number == -EINVAL ||
-                   number == -EXDEV || number == -ENOTDIR;
-
-    return error_set(error, damaged ? "snapshot-damaged" : "snapshot-read", number,
-                     "Can't read '%s'", name);
-}
-
-static int read_manifest(struct snapshot *snapshot, struct error *error)
-{
-    CLEANUP(free_ptr) char *data = NULL;
-    CLEANUP(free_ptr) char *sum = NULL;
-    size_t length = 0, sum_length = 0;
-    int r;
-
-    r = file_read_regular(snapshot->directory, SNAPSHOT_MANIFEST, MANIFEST_BYTES_MAXIMUM, &data,
-                          &length);
-    if (r < 0)
-        return report_unreadable(SNAPSHOT_MANIFEST, r, error);
-    r = file_read_regular(snapshot->directory, SNAPSHOT_MANIFEST_SUM, 4096, &sum, &sum_length);
-    if (r < 0)
-        return report_unreadable(SNAPSHOT_MANIFEST_SUM, r, error);
-    return manifest_check(data, length, sum, sum_length, &snapshot->manifest, error);
-}
-
-int snapshot_open_directory(int fd, const char *id, const char *version,
-                            struct snapshot **ret_snapshot, struct error *error)
+static struct snapshot *snapshot_new(void)
 {
     struct snapshot *snapshot = allocate(sizeof *snapshot);
-    int r;
 
+    *snapshot =
+        (struct snapshot){.directory = -1, .staging = STAGING_INIT, .view = RESTORE_VIEW_INIT};
+    return snapshot;
+}
+
+/* Takes ownership of `fd`. */
+static int open_in_place(struct snapshot *snapshot, int fd, struct error *error)
+{
     snapshot->directory = fd;
-    snapshot->view = -1;
+    snapshot->blobs = blobs_of_directory(fd);
     snapshot->path = fd_path(fd);
     if (!snapshot->path)
         snapshot->path = text_format("/proc/self/fd/%d", fd);
-    r = read_manifest(snapshot, error);
-    if (r < 0) {
-        (void)error_wrap(error, r, "%s", snapshot->path);
-        snapshot_free(snapshot);
+    return error_wrap(error, manifest_load(snapshot->blobs, &snapshot->manifest, error), "%s",
+                      snapshot->path);
+}
+
+/* Takes ownership of `version`. */
+static int open_remote(struct snapshot *snapshot, struct store_version *version,
+                       struct error *error)
+{
+    int r = staging_make(version->store, &snapshot->staging, error);
+
+    snapshot->remote = version;
+    if (r < 0)
         return r;
-    }
+    snapshot->directory = steal_fd(&snapshot->staging.directory);
+    snapshot->blobs = version->store->ops->blobs(version);
+    snapshot->path = version_location(version->store, snapshot->id, snapshot->version);
+    r = manifest_load(snapshot->blobs, &snapshot->manifest, error);
+    if (r == 0)
+        r = snapshot_fetch(snapshot->blobs, snapshot->manifest, snapshot->directory, error);
+    return error_wrap(error, r, "%s", snapshot->path);
+}
+
+int store_materialize(struct store *store, const char *reference, struct snapshot **ret_snapshot,
+                      struct error *error)
+{
+    CLEANUP(free_snapshot) struct snapshot *snapshot = snapshot_new();
+    CLEANUP(close_version) struct store_version *version = NULL;
     /* A snapshot may have been moved or copied, so its name in the store overrides the
      * manifest's. */
-    snapshot->id = text_copy(id ? id : snapshot->manifest->id);
-    snapshot->version = text_copy(version ? version : snapshot->manifest->version);
-    *ret_snapshot = snapshot;
+    int r = snapshot_reference_parse(reference, &snapshot->id, &snapshot->version, error);
+
+    if (r == 0 && !snapshot->version)
+        r = store_newest(store, snapshot->id, &snapshot->version, error);
+    if (r == 0)
+        r = store->ops->lease(store, snapshot->id, snapshot->version, &version, error);
+    if (r != 0)
+        return r;
+    r = version->directory < 0 ? open_remote(snapshot, STEAL_PTR(version), error)
+                               : open_in_place(snapshot, steal_fd(&version->directory), error);
+    if (r < 0)
+        return r;
+    *ret_snapshot = STEAL_PTR(snapshot);
     return 0;
 }
 
 int snapshot_open_path(const char *path, struct snapshot **ret_snapshot, struct error *error)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(free_snapshot) struct snapshot *snapshot = snapshot_new();
+    int r, fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0)
         return error_set(error, errno == ENOENT ? "snapshot-missing" : "snapshot-read", errno,
@@ -89,7 +107,13 @@ int snapshot_open_path(const char *path, struct snapshot **ret_snapshot, struct 
     /* The lock keeps the snapshot from being deleted. Not all file systems have locks, so it is
      * optional. */
     (void)snapshot_lock(fd, LOCK_SH | LOCK_NB);
-    return snapshot_open_directory(fd, NULL, NULL, ret_snapshot, error);
+    r = open_in_place(snapshot, fd, error);
+    if (r < 0)
+        return r;
+    snapshot->id = text_copy(snapshot->manifest->id);
+    snapshot->version = text_copy(snapshot->manifest->version);
+    *ret_snapshot = STEAL_PTR(snapshot);
+    return 0;
 }
 
 const char *snapshot_path(const struct snapshot *snapshot)
@@ -99,7 +123,7 @@ const char *snapshot_path(const struct snapshot *snapshot)
 
 int snapshot_directory(const struct snapshot *snapshot)
 {
-    return snapshot->view >= 0 ? snapshot->view : snapshot->directory;
+    return snapshot->view.root >= 0 ? snapshot->view.root : snapshot->directory;
 }
 
 int snapshot_stored(const struct snapshot *snapshot)
@@ -107,19 +131,45 @@ int snapshot_stored(const struct snapshot *snapshot)
     return snapshot->directory;
 }
 
+struct blobs *snapshot_blobs(const struct snapshot *snapshot)
+{
+    return snapshot->view_blobs ? snapshot->view_blobs : snapshot->blobs;
+}
+
+int snapshot_open_lock(const struct snapshot *snapshot)
+{
+    CLEANUP(free_ptr)
+    char *path =
+        text_format("%s/%s@%s.lock", installation_run_directory(), snapshot->id, snapshot->version);
+    int r;
+
+    if (!snapshot->remote)
+        return file_open_beneath(snapshot->directory, "criu", O_RDONLY | O_DIRECTORY, 0);
+    /* Each process has its own copy of a remote snapshot. */
+    r = directory_create_all(installation_run_directory(), 0700);
+    if (r < 0)
+        return r;
+    r = open(path, O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return r < 0 ? -errno : r;
+}
+
 int snapshot_create_view(struct snapshot *snapshot, struct error *error)
 {
-    int view = restore_view_create(snapshot->directory, snapshot->manifest, error);
+    int r = restore_view_create(snapshot->directory, snapshot->manifest, &snapshot->view, error);
 
-    if (view < 0)
-        return view;
-    snapshot->view = view;
-    return 0;
+    if (r == 0 && !snapshot->remote)
+        snapshot->view_blobs = blobs_of_directory(snapshot->view.root);
+    return r;
+}
+
+int snapshot_check_view(struct snapshot *snapshot, struct error *error)
+{
+    return restore_view_check(&snapshot->view, error);
 }
 
 int snapshot_protect_view(const struct snapshot *snapshot, int users)
 {
-    return mount_add_attributes(snapshot->view, MOUNT_ATTR_RDONLY, users, AT_RECURSIVE);
+    return mount_add_attributes(snapshot->view.root, MOUNT_ATTR_RDONLY, users, AT_RECURSIVE);
 }
 
 const char *snapshot_id(const struct snapshot *snapshot)
@@ -170,25 +220,16 @@ int snapshot_open_file(const struct snapshot *snapshot, const char *path)
     return S_ISREG(st.st_mode) ? steal_fd(&fd) : -EINVAL;
 }
 
-void snapshot_set_source(struct snapshot *snapshot, const struct snapshot_source *source)
-{
-    assert(!snapshot->source.free && source->read_range && source->free);
-    snapshot->source = *source;
-}
-
-const struct snapshot_source *snapshot_source(const struct snapshot *snapshot)
-{
-    return snapshot->source.read_range ? &snapshot->source : NULL;
-}
-
 void snapshot_free(struct snapshot *snapshot)
 {
     if (!snapshot)
         return;
-    close_fd(&snapshot->view);
+    blobs_free(snapshot->view_blobs);
+    blobs_free(snapshot->blobs);
+    restore_view_done(&snapshot->view);
     close_fd(&snapshot->directory);
-    if (snapshot->source.free)
-        snapshot->source.free(snapshot->source.context);
+    staging_remove(&snapshot->staging);
+    close_version(&snapshot->remote);
     manifest_free(snapshot->manifest);
     free(snapshot->path);
     free(snapshot->id);

@@ -11,6 +11,7 @@
 #include "basic/array.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "blob/blob.h"
 #include "bulk/verify.h"
 #include "copy/file.h"
 #include "copy/helper.h"
@@ -180,7 +181,7 @@ static int check_tree(struct verification *verification, const struct tree *tree
 
     for (size_t i = 0; r == 0 && i < tree->count; i++)
         r = check_entry(manifest, &tree->entries[i], device, &verification->report);
-    return r == 0 ? check_missing(manifest, tree, snapshot_source(verification->snapshot) != NULL,
+    return r == 0 ? check_missing(manifest, tree, snapshot_blobs(verification->snapshot)->remote,
                                   &verification->report)
                   : r;
 }

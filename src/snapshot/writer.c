@@ -22,6 +22,7 @@
 #include "store/ops.h"
 #include "store/staging.h"
 #include "store/store.h"
+#include "store/version.h"
 
 struct snapshot_writer {
     struct store *store;
@@ -47,7 +48,7 @@ static int open_upload(struct snapshot_writer *writer, const char *version, stru
         return r;
     writer->directory = writer->upload->directory;
     if (writer->directory < 0) {
-        r = staging_make(writer->store, -1, &writer->staging, error);
+        r = staging_make(writer->store, &writer->staging, error);
         if (r < 0)
             return r;
         writer->directory = writer->staging.directory;
@@ -223,7 +224,7 @@ static int send_file(const struct snapshot_writer *writer, const struct sealed_f
         if (n != (ssize_t)part)
             return error_set(error, "snapshot-read", n < 0 ? errno : EIO, "Can't read '%s'",
                              file->path);
-        r = writer->store->ops->put(writer->upload, file->path, offset, buffer, part, error);
+        r = writer->upload->put(writer->upload, file->path, offset, buffer, part, error);
         if (r < 0)
             return r;
         offset += part;
@@ -262,20 +263,17 @@ int snapshot_writer_publish(struct snapshot_writer *writer, const json_t *manife
     sum = manifest_sum(text, strlen(text));
     if (!sum)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for a checksum");
-    if (writer->upload->directory < 0) {
-        r = send_files(writer, error);
-        if (r < 0)
-            return r;
-    }
-    r = writer->store->ops->commit(writer->upload, &writer->seal, text, sum, error);
+    r = writer->upload->put ? send_files(writer, error)
+                            : seal_sync_directories(&writer->seal, writer->directory, error);
+    if (r == 0)
+        r = writer->store->ops->publish(writer->upload, text, sum, error);
     if (r < 0)
         return r;
     writer->published = true;
     free(writer->path);
     writer->path = writer->upload->directory < 0 ? NULL : fd_path(writer->directory);
     if (!writer->path)
-        writer->path = text_format("%s/%s/versions/%s", store_name(writer->store), writer->id,
-                                   writer->upload->version);
+        writer->path = version_location(writer->store, writer->id, writer->upload->version);
     return 0;
 }
 

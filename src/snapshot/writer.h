@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes a new snapshot, which store_begin() has begun (store/store.h). The caller creates files in
+ * Writes a new snapshot. The caller creates files in
  * a local directory. They are then sealed, which calculates checksums and writes them to the disk,
  * and published in one step. Until snapshot_writer_publish() succeeds, the snapshot is not visible,
  * even if this process is killed.
@@ -21,6 +21,13 @@
 
 struct snapshot_writer;
 struct bulk_writer;
+struct store;
+
+/* Begins a new snapshot, and removes the leftovers of writers of this id that have died. `version`
+ * NULL: reserves the next version for this writer. The store must outlive the writer.
+ * "snapshot-exists": the version already exists. */
+int store_begin(struct store *store, const char *id, const char *version,
+                struct snapshot_writer **ret_writer, struct error *error);
 
 /* Returns a descriptor of the directory for the files. It belongs to the writer. Only regular files
  * and directories are allowed, and the names manifest.json and manifest.sum are reserved. Sealing

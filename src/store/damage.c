@@ -9,7 +9,8 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "format/manifest.h"
-#include "snapshot/snapshot.h"
+#include "store/directory.h"
+#include "store/version.h"
 
 enum { PROBLEM_MAXIMUM = 1024 };
 
@@ -19,26 +20,14 @@ static char *record_name(const char *version)
     return text_format("damaged-%s", version);
 }
 
-static int open_id_directory(const struct store *store, const char *id)
-{
-    const char *path = store_name(store);
-    CLEANUP(close_fd) int root = *path == '/' ? open(path, O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
-
-    return root < 0 ? -1 : file_open_beneath(root, id, O_RDONLY | O_DIRECTORY, 0);
-}
-
-void store_record_damage(const struct store *store, const char *id, const char *version,
+void store_record_damage(struct store *store, const char *id, const char *version,
                          const char *problem)
 {
-    CLEANUP(close_fd) int directory = open_id_directory(store, id);
     CLEANUP(free_ptr) char *name = record_name(version);
+    CLEANUP(free_ptr) char *text = problem ? text_format("%.*s", PROBLEM_MAXIMUM, problem) : NULL;
 
-    if (directory < 0)
-        return;
-    if (problem)
-        (void)file_write_atomic(directory, name, problem, strnlen(problem, PROBLEM_MAXIMUM));
-    else
-        (void)unlinkat(directory, name, 0);
+    if (store->is_directory)
+        (void)board_put(&(struct board){store, BOARD_SNAPSHOT, id}, name, text);
 }
 
 static bool is_changed_since(int directory, const char *path, struct timespec since)
@@ -56,23 +45,23 @@ static bool is_changed_since(int directory, const char *path, struct timespec si
 static bool may_be_repaired(struct store *store, const struct snapshot_entry *entry,
                             struct timespec found)
 {
-    CLEANUP(free_ptr) char *reference = text_format("%s@%s", entry->id, entry->version);
-    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
-    const struct manifest *contents;
+    CLEANUP(close_version) struct store_version *version = NULL;
+    CLEANUP(free_manifest) struct manifest *manifest = NULL;
 
-    if (store_materialize(store, reference, -1, &snapshot, NULL) < 0)
+    if (store->ops->lease(store, entry->id, entry->version, &version, NULL) < 0 ||
+        version_manifest(version, &manifest, NULL) < 0)
         return false;
-    contents = snapshot_contents(snapshot);
-    for (size_t i = 0; i < contents->file_count; i++) {
-        if (is_changed_since(snapshot_stored(snapshot), contents->files[i].path, found))
+    for (size_t i = 0; i < manifest->file_count; i++) {
+        if (is_changed_since(version->directory, manifest->files[i].path, found))
             return true;
     }
-    return is_changed_since(snapshot_stored(snapshot), ".", found);
+    return is_changed_since(version->directory, ".", found);
 }
 
 static void show_entry_damage(struct store *store, struct snapshot_entry *entry)
 {
-    CLEANUP(close_fd) int directory = open_id_directory(store, entry->id);
+    CLEANUP(close_fd) int root = open(store->name, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(close_fd) int directory = directory_open_child(root, entry->id, false);
     CLEANUP(free_ptr) char *name = record_name(entry->version), *problem = NULL;
     struct stat st;
 
@@ -86,7 +75,7 @@ static void show_entry_damage(struct store *store, struct snapshot_entry *entry)
 
 void store_show_damage(struct store *store, struct snapshot_list *list)
 {
-    for (size_t i = 0; i < list->count; i++) {
+    for (size_t i = 0; store->is_directory && i < list->count; i++) {
         if (list->entries[i].state == SNAPSHOT_COMPLETE)
             show_entry_damage(store, &list->entries[i]);
     }

@@ -9,7 +9,7 @@
 #include "store/store.h"
 
 /* `problem`: what a restore or a verification has found. NULL: the snapshot is sound. */
-void store_record_damage(const struct store *store, const char *id, const char *version,
+void store_record_damage(struct store *store, const char *id, const char *version,
                          const char *problem);
 
 /* Marks complete entries as damaged, unless their files were changed after the damage was found. */

@@ -83,8 +83,8 @@ static int lock_for_removal(int versions, const char *version, int *ret_fd)
     return 0;
 }
 
-static int remove_version(const struct store *store, const char *id, int versions,
-                          const char *version, struct error *error)
+static int remove_version(struct store *store, const char *id, int versions, const char *version,
+                          struct error *error)
 {
     CLEANUP(close_fd) int lock = -1;
     CLEANUP(free_ptr) char *trash = NULL;

@@ -16,7 +16,6 @@
 #include "basic/name-list.h"
 #include "basic/text.h"
 #include "format/layout.h"
-#include "snapshot/seal.h"
 #include "store/directory.h"
 #include "store/kept-names.h"
 #include "store/scratch.h"
@@ -36,14 +35,6 @@ static int report_write_error(struct error *error, int number, const char *what,
     return error_set(error, snapshot_write_code(number), number, "Can't %s '%s'", what, name);
 }
 
-/* Creates a directory if it is missing, and opens it. Returns a descriptor or a negative errno. */
-static int create_directory(int parent, const char *name)
-{
-    if (mkdirat(parent, name, 0700) < 0 && errno != EEXIST)
-        return -errno;
-    return file_open_beneath(parent, name, O_RDONLY | O_DIRECTORY, 0);
-}
-
 static int open_store_root(struct directory_upload *upload, const char *root, struct error *error)
 {
     int r = directory_create_all(root, 0700);
@@ -60,10 +51,8 @@ static int open_versions(struct directory_upload *upload)
 {
     close_fd(&upload->parent);
     close_fd(&upload->versions);
-    upload->parent = create_directory(upload->root, upload->id);
-    if (upload->parent < 0)
-        return upload->parent;
-    upload->versions = create_directory(upload->parent, "versions");
+    upload->parent = directory_open_child(upload->root, upload->id, true);
+    upload->versions = directory_open_child(upload->parent, "versions", true);
     return upload->versions < 0 ? upload->versions : 0;
 }
 
@@ -235,11 +224,11 @@ static int publish_directory(const struct directory_upload *upload, struct error
     return r;
 }
 
-/* Writes everything to the disk before the rename: the manifest and the directories here, the other
- * files in seal_update(). Otherwise a power failure could leave a published version with missing
- * data. */
-static int write_and_publish(const struct directory_upload *upload, const struct seal *seal,
-                             const char *manifest, const char *sum, struct error *error)
+/* Writes everything to the disk before the rename: the manifest and its directory here, and the
+ * caller has synced the rest. Otherwise a power failure could leave a published version with
+ * missing data. */
+static int write_and_publish(const struct directory_upload *upload, const char *manifest,
+                             const char *sum, struct error *error)
 {
     int directory = upload->upload.directory;
     int r = fault_point("image-manifest", error);
@@ -258,15 +247,16 @@ static int write_and_publish(const struct directory_upload *upload, const struct
     r = fault_point("image-sync", error);
     if (r < 0)
         return r;
-    r = seal_sync_directories(seal, directory, error);
-    return r < 0 ? r : publish_directory(upload, error);
+    if (fsync(directory) < 0)
+        return report_write_error(error, errno, "sync", upload->name);
+    return publish_directory(upload, error);
 }
 
-int directory_commit(struct store_upload *base, const struct seal *seal, const char *manifest,
-                     const char *sum, struct error *error)
+int directory_publish(struct store_upload *base, const char *manifest, const char *sum,
+                      struct error *error)
 {
     struct directory_upload *upload = (struct directory_upload *)base;
-    int r = write_and_publish(upload, seal, manifest, sum, error);
+    int r = write_and_publish(upload, manifest, sum, error);
 
     if (r < 0) {
         /* The caller may try again, and both files are created anew each time. */

@@ -12,7 +12,9 @@
 #include "basic/file.h"
 #include "basic/name-list.h"
 #include "basic/text.h"
+#include "blob/file.h"
 #include "format/layout.h"
+#include "store/scratch.h"
 #include "store/tree.h"
 
 int directory_versions_open(const struct store *store, const char *id, struct error *error)
@@ -127,8 +129,8 @@ static int lock_shared(int versions, const char *version)
     return directory_is_current(versions, version, fd) ? steal_fd(&fd) : -ENOENT;
 }
 
-static int directory_open(struct store *store, const char *id, const char *version,
-                          struct store_version **ret_version, struct error *error)
+static int directory_lease(struct store *store, const char *id, const char *version,
+                           struct store_version **ret_version, struct error *error)
 {
     CLEANUP(close_fd) int versions = directory_versions_open(store, id, error);
     struct store_version *opened;
@@ -151,7 +153,7 @@ static int directory_open(struct store *store, const char *id, const char *versi
     return 0;
 }
 
-static void directory_close(struct store_version *version)
+static void directory_release(struct store_version *version)
 {
     close_fd(&version->directory);
     free(version);
@@ -205,29 +207,9 @@ static int directory_stat(struct store_version *version, const char *path,
     return 0;
 }
 
-static int directory_read_range(struct store_version *version, const char *path, uint64_t offset,
-                                void *buffer, size_t length, size_t *ret_length,
-                                struct error *error)
+static struct blobs *directory_blobs(struct store_version *version)
 {
-    struct stat st;
-    CLEANUP(close_fd) int fd = open_version_file(version, path, &st, error);
-    size_t done = 0;
-
-    if (fd < 0)
-        return fd;
-    while (done < length && offset + done < (uint64_t)st.st_size) {
-        ssize_t n = pread(fd, (char *)buffer + done, length - done, (off_t)(offset + done));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return error_set(error, "snapshot-read", errno, "Can't read '%s'", path);
-        if (n == 0)
-            break;
-        done += (size_t)n;
-    }
-    *ret_length = done;
-    return 0;
+    return blobs_of_directory(version->directory);
 }
 
 static void directory_free(struct store *store)
@@ -237,15 +219,17 @@ static void directory_free(struct store *store)
 
 static const struct store_ops directory_ops = {
     .list = directory_list,
-    .open = directory_open,
+    .lease = directory_lease,
     .stat = directory_stat,
-    .read_range = directory_read_range,
-    .close = directory_close,
+    .blobs = directory_blobs,
+    .release = directory_release,
     .begin = directory_begin,
-    .commit = directory_commit,
+    .publish = directory_publish,
     .free_upload = directory_free_upload,
     .remove = directory_remove,
     .collect = directory_collect,
+    .board_put = directory_board_put,
+    .board_list = directory_board_list,
     .free = directory_free,
 };
 
@@ -259,6 +243,7 @@ int directory_store_open(const char *path, struct store **ret_store, struct erro
                          path);
     store = allocate(sizeof *store);
     store->ops = &directory_ops;
+    store->is_directory = true;
     store->name = realpath(path, NULL); /* NULL: the directory does not exist yet */
     if (!store->name)
         store->name = working ? text_format("%s/%s", working, path) : text_copy(path);

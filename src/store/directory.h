@@ -26,6 +26,10 @@ int directory_versions_open(const struct store *store, const char *id, struct er
  * because it may have been renamed or replaced before. */
 bool directory_is_current(int versions, const char *version, int fd);
 
+/* Opens a directory, after creating it with `create`. Pods may write to the store, so no symbolic
+ * link is followed. Returns a descriptor or a negative errno, also if `parent` is one. */
+int directory_open_child(int parent, const char *name, bool create);
+
 struct name_list;
 
 /* Reads all names in <path>, including those that are not valid ids. A missing directory has no
@@ -35,10 +39,14 @@ int directory_read_names(const struct store *store, struct name_list *ret_names,
 
 int directory_begin(struct store *store, const char *id, const char *version,
                     struct store_upload **ret_upload, struct error *error);
-int directory_commit(struct store_upload *upload, const struct seal *seal, const char *manifest,
-                     const char *sum, struct error *error);
+int directory_publish(struct store_upload *upload, const char *manifest, const char *sum,
+                      struct error *error);
 void directory_free_upload(struct store_upload *upload);
 
 int directory_remove(struct store *store, const char *id, const char *version, struct error *error);
 int directory_collect(struct store *store, const char *id, bool dry_run, struct gc_result *result,
                       struct error *error);
+
+int directory_board_put(const struct board *board, const char *name, const char *text);
+void directory_board_list(const struct board *board, const char *const *names, size_t count,
+                          char **ret_texts);

@@ -80,7 +80,7 @@ static uint64_t occupied_by(struct store *store, const struct snapshot_entry *en
     CLEANUP(close_version) struct store_version *version = NULL;
     struct store_stat size = {0};
 
-    if (store->ops->open(store, entry->id, entry->version, &version, NULL) == 0)
+    if (store->ops->lease(store, entry->id, entry->version, &version, NULL) == 0)
         (void)store->ops->stat(version, NULL, &size, NULL);
     return size.occupied;
 }
@@ -89,12 +89,11 @@ static int collect_snapshot(struct store *store, const struct snapshot_entry *en
                             struct gc_result *result)
 {
     struct error error = ERROR_INIT;
-    struct gc_item item = {
-        .kind = GC_SNAPSHOT,
-        .id = text_copy(entry->id),
-        .version = text_copy(entry->version),
-        .path = text_format("%s/%s/versions/%s", store->name, entry->id, entry->version),
-        .bytes = occupied_by(store, entry)};
+    struct gc_item item = {.kind = GC_SNAPSHOT,
+                           .id = text_copy(entry->id),
+                           .version = text_copy(entry->version),
+                           .path = version_location(store, entry->id, entry->version),
+                           .bytes = occupied_by(store, entry)};
     int r = dry_run ? 0 : store->ops->remove(store, entry->id, entry->version, &error);
 
     if (r < 0)

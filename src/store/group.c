@@ -5,7 +5,6 @@
 #include "basic/text.h"
 #include "format/layout.h"
 #include "format/manifest.h"
-#include "snapshot/snapshot.h"
 #include "store/version.h"
 
 int group_record_read(const json_t *manifest, struct group_record *ret_record, struct error *error)
@@ -37,7 +36,7 @@ static int read_member_manifest(struct store *store, const char *id, const char 
                                 struct manifest **ret_manifest, struct error *error)
 {
     CLEANUP(close_version) struct store_version *version = NULL;
-    int r = store->ops->open(store, id, number, &version, error);
+    int r = store->ops->lease(store, id, number, &version, error);
 
     return r < 0 ? r : version_manifest(version, ret_manifest, error);
 }
@@ -67,14 +66,16 @@ int group_check_snapshots(struct store *store, const struct group_record *record
     return 0;
 }
 
-bool group_is_incomplete(struct store *store, const char *reference)
+bool group_is_incomplete(struct store *store, const char *id, const char *version)
 {
-    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+    CLEANUP(free_manifest) struct manifest *manifest = NULL;
     CLEANUP(error_done) struct error error = ERROR_INIT;
     struct group_record record;
+    uint64_t number;
 
-    return store_materialize(store, reference, -1, &snapshot, NULL) == 0 &&
-           group_record_read(snapshot_manifest(snapshot), &record, NULL) == 0 &&
+    return snapshot_version_parse(version, &number) == 0 &&
+           read_member_manifest(store, id, version, &manifest, NULL) == 0 &&
+           group_record_read(manifest->json, &record, NULL) == 0 &&
            group_check_snapshots(store, &record, &error) < 0 &&
            error_is(&error, "group-incomplete");
 }

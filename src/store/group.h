@@ -20,9 +20,9 @@ struct group_record {
 int group_record_read(const json_t *manifest, struct group_record *ret_record, struct error *error);
 
 /* Checks that the store has the snapshots of all members. "group-incomplete", and the codes of
- * store_materialize(). */
+ * store/store.h. */
 int group_check_snapshots(struct store *store, const struct group_record *record,
                           struct error *error);
 
-/* Returns whether this snapshot (ID@VERSION) exists, and one of its group is certainly missing. */
-bool group_is_incomplete(struct store *store, const char *reference);
+/* Returns whether this snapshot exists, and one of its group is certainly missing. */
+bool group_is_incomplete(struct store *store, const char *id, const char *version);

@@ -159,7 +159,7 @@ static int describe_entry(struct store *store, struct snapshot_entry *entry, str
     CLEANUP(free_manifest) struct manifest *manifest = NULL;
     struct store_stat size = {0};
     struct group_record group;
-    int r = store->ops->open(store, entry->id, entry->version, &version, error);
+    int r = store->ops->lease(store, entry->id, entry->version, &version, error);
 
     if (r < 0)
         return r;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The interface that each kind of store implements. Common functions are based on it: choosing the
- * newest version, listing and deleting (store/list.c), local files for CRIU
- * (snapshot/materialize.c), retention (store/gc.c), staging and publishing (snapshot/writer.c).
+ * The interface that each kind of store implements. It deals in names: which versions exist, who
+ * uses them, and the boards. The bytes of a version are read through blob/blob.h. Choosing the
+ * newest version, listing, deleting, retention and staging are written once for all stores.
  *
  * Callers check ids and versions first (format/layout.h), and use only paths that a manifest
  * permits (manifest_path_is_sound()). Functions return 0 or a negative errno, with an error code of
@@ -18,11 +18,11 @@
  * They may list objects for a while after these were deleted. So a version from `list` may not
  * exist when it is opened ("snapshot-missing"), and callers then ignore it.
  *
- * They have no locks. Instead, small objects with a time stamp mark versions that are in use or
- * reserved. The owner renews them while it is alive, and old ones are ignored.
+ * They have no locks. Instead, a lease or a reservation is a small object with a time stamp. The
+ * owner renews them while it is alive, and old ones are ignored.
  *
  * A capture is always written to a local directory first, because CRIU requires one. `put` sends
- * the files once they are sealed. It can also send bulk files earlier, while CRIU is still running.
+ * the files once they are sealed.
  */
 #pragma once
 
@@ -31,9 +31,10 @@
 #include <stdint.h>
 
 #include "basic/error.h"
+#include "store/board.h"
 
+struct blobs;
 struct gc_result;
-struct seal;
 struct store;
 
 /* The size of the parts for `put`; the last part of a file may be shorter. A store with a limit on
@@ -54,7 +55,7 @@ struct store_page {
 
 #define STORE_PAGE_INIT ((struct store_page){0})
 
-/* A published version that is open, and therefore can't be removed. */
+/* The lease of a published version, which can't be removed meanwhile. */
 struct store_version {
     struct store *store;
 
@@ -69,6 +70,12 @@ struct store_upload {
     struct store *store;
     char *version; /* reserved for this upload */
     int directory; /* for the files, if the store is a local directory; else -1 */
+
+    /* Sends a part of a file; NULL if the upload has a directory. The parts of a file have
+     * STORE_PART_BYTES and come in order; the part at offset 0 creates or replaces the file. An
+     * empty file has one empty part. */
+    int (*put)(struct store_upload *upload, const char *path, uint64_t offset, const void *data,
+               size_t length, struct error *error);
 };
 
 struct store_stat {
@@ -83,23 +90,20 @@ struct store_ops {
     int (*list)(struct store *store, const char *id, const char *after, struct store_page *page,
                 struct error *error);
 
-    /* Opens a version. "snapshot-missing". "snapshot-damaged": the name exists, but is not a
-     * version. */
-    int (*open)(struct store *store, const char *id, const char *version,
-                struct store_version **ret_version, struct error *error);
+    /* Takes a lease of a version; any number may exist. "snapshot-missing". "snapshot-damaged": the
+     * name exists, but is not a version. */
+    int (*lease)(struct store *store, const char *id, const char *version,
+                 struct store_version **ret_version, struct error *error);
 
     /* Returns the size of a file, or of all files if `path` is NULL. "snapshot-damaged": the file
      * does not exist. */
     int (*stat)(struct store_version *version, const char *path, struct store_stat *ret_stat,
                 struct error *error);
 
-    /* Reads `length` bytes at `offset`. `ret_length` is smaller only at the end of the file, and 0
-     * beyond it. May be called by several threads at the same time, also in a child of the process
-     * that has opened the version. */
-    int (*read_range)(struct store_version *version, const char *path, uint64_t offset,
-                      void *buffer, size_t length, size_t *ret_length, struct error *error);
+    /* Returns the bytes of the files. The caller frees them before it releases the version. */
+    struct blobs *(*blobs)(struct store_version *version);
 
-    void (*close)(struct store_version *version);
+    void (*release)(struct store_version *version);
 
     /* Reserves a version for writing. `version` NULL: the number after all published and reserved
      * versions. Removes the leftovers of writers of this id that have died. "snapshot-exists": the
@@ -107,31 +111,30 @@ struct store_ops {
     int (*begin)(struct store *store, const char *id, const char *version,
                  struct store_upload **ret_upload, struct error *error);
 
-    /* Stores a part of a file. The parts of a file have STORE_PART_BYTES and come in order; the
-     * part at offset 0 creates or replaces the file. An empty file has one empty part. Several
-     * threads may send different files at the same time. NULL if uploads have a directory. */
-    int (*put)(struct store_upload *upload, const char *path, uint64_t offset, const void *data,
-               size_t length, struct error *error);
+    /* Publishes the version atomically and durably: writes manifest.json and then manifest.sum. The
+     * caller has sent or synced all other files. After a failure nothing is published, and the
+     * function may be called again. "snapshot-exists": another writer has published this version.
+     */
+    int (*publish)(struct store_upload *upload, const char *manifest, const char *sum,
+                   struct error *error);
 
-    /* Publishes the version atomically and durably: writes manifest.json and then manifest.sum,
-     * after all other files. `seal` lists these files. After a failure nothing is published, and
-     * the function may be called again. "snapshot-exists": another writer has published this
-     * version. */
-    int (*commit)(struct store_upload *upload, const struct seal *seal, const char *manifest,
-                  const char *sum, struct error *error);
-
-    /* Frees the upload, and removes its files unless it was committed. */
+    /* Frees the upload, and removes its files unless it was published. */
     void (*free_upload)(struct store_upload *upload);
 
     /* Removes a version, which may be damaged. It disappears in one step, before its files are
      * removed, or else is damaged until then. Returns 0 or STORE_FREED_LATER. "snapshot-busy": a
-     * process has it open, or its upload is not freed yet. */
+     * process has a lease, or its upload is not freed yet. */
     int (*remove)(struct store *store, const char *id, const char *version, struct error *error);
 
     /* Removes the leftovers of processes that died while they wrote or removed a version, and adds
      * them to the result (gc_result_add()). `id` NULL: of all ids. `dry_run`: only lists them. */
     int (*collect)(struct store *store, const char *id, bool dry_run, struct gc_result *result,
                    struct error *error);
+
+    /* See store/board.h. These are also called in a child that has closed all descriptors. */
+    int (*board_put)(const struct board *board, const char *name, const char *text);
+    void (*board_list)(const struct board *board, const char *const *names, size_t count,
+                       char **ret_texts);
 
     void (*free)(struct store *store);
 };
@@ -141,6 +144,7 @@ struct store {
     const struct store_ops *ops;
     char *name;    /* see store_name() */
     char *scratch; /* see store_options */
+    bool is_directory;
 };
 
 /* Adds a name to a page. Ignores invalid names, because a store may contain other files. Returns 0

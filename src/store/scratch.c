@@ -141,6 +141,11 @@ int scratch_make(int parent, const char *text)
     return fd;
 }
 
+bool snapshot_lock(int fd, int operation)
+{
+    return TEMP_FAILURE_RETRY(flock(fd, operation)) == 0;
+}
+
 bool scratch_locks_reach_all(int fd)
 {
     /* Local file systems, and CephFS, whose locks are managed by the server. */

@@ -41,6 +41,10 @@ enum scratch_owner {
     SCRATCH_READ,    /* a deleted version that other hosts may still read, for the same reason */
 };
 
+/* Locks a file with flock(2). Returns false if another process has the lock, or if the file system
+ * does not support locks. */
+bool snapshot_lock(int fd, int operation);
+
 /* Whether all machines that use the file system see a lock on a directory. Other file systems, such
  * as NFS, Lustre, BeeGFS and those in user space, may lock directories on this machine only. A lock
  * succeeds there even if the owner on another machine is alive. */

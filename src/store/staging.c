@@ -19,28 +19,26 @@
  * found. */
 #define FILES "files"
 
-static int open_scratch_directory(const struct store *store, int parent, struct error *error)
+static int open_scratch_directory(const struct store *store, struct error *error)
 {
     int r, fd;
 
-    if (parent < 0 && !store->scratch)
+    if (!store->scratch)
         return error_set(error, "store-scratch", 0,
                          "'%s' is a remote store and needs a local scratch directory", store->name);
-    r = parent < 0 ? directory_create_all(store->scratch, 0700) : 0;
+    r = directory_create_all(store->scratch, 0700);
     if (r < 0)
         return error_set(error, snapshot_write_code(r), r, "Can't create '%s'", store->scratch);
-    fd = parent < 0 ? open(store->scratch, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-                    : openat(parent, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    fd = open(store->scratch, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return fd < 0 ? error_set(error, "snapshot-write", errno, "Can't open the scratch directory")
                   : fd;
 }
 
-int staging_make(const struct store *store, int parent, struct staging *ret_staging,
-                 struct error *error)
+int staging_make(const struct store *store, struct staging *ret_staging, struct error *error)
 {
     const struct scratch_name name = scratch_name_new(SCRATCH_STAGING, 1);
     struct staging staging = STAGING_INIT;
-    int r = open_scratch_directory(store, parent, error);
+    int r = open_scratch_directory(store, error);
 
     if (r < 0)
         return r;

@@ -19,11 +19,9 @@ struct staging {
 
 #define STAGING_INIT ((struct staging){.parent = -1, .outer = -1, .directory = -1})
 
-/* Creates a directory in `parent`, a descriptor that remains the caller's. -1: in the scratch
- * directory of the store, which is created if necessary. "store-scratch": the store has no scratch
- * directory. "snapshot-write", "disk-full". */
-int staging_make(const struct store *store, int parent, struct staging *ret_staging,
-                 struct error *error);
+/* Creates a directory in the scratch directory of the store, which is created if necessary.
+ * "store-scratch": the store has none. "snapshot-write", "disk-full". */
+int staging_make(const struct store *store, struct staging *ret_staging, struct error *error);
 
 /* Removes the directory with all its contents. */
 void staging_remove(struct staging *staging);

@@ -100,10 +100,26 @@ const char *store_name(const struct store *store)
     return store->name;
 }
 
+const char *store_directory(const struct store *store)
+{
+    return store->is_directory ? store->name : NULL;
+}
+
 const char *store_staging_directory(const struct store *store)
 {
-    /* Only remote stores have `put`. In others, a snapshot is written in the store itself. */
-    return store->ops->put ? store->scratch : store->name;
+    return store->is_directory ? store->name : store->scratch;
+}
+
+int board_put(const struct board *board, const char *name, const char *text)
+{
+    if (text && strlen(text) > BOARD_TEXT_MAXIMUM)
+        return -EFBIG;
+    return board->store->ops->board_put(board, name, text);
+}
+
+void board_list(const struct board *board, const char *const *names, size_t count, char **ret_texts)
+{
+    board->store->ops->board_list(board, names, count, ret_texts);
 }
 
 void store_free(struct store *store)

@@ -17,8 +17,6 @@
 #include "basic/cleanup.h"
 #include "basic/error.h"
 
-struct snapshot;
-struct snapshot_writer;
 struct store;
 
 struct store_options {
@@ -43,6 +41,9 @@ const char *store_url(const char *option, const char *state);
 /* Returns an absolute path or a URL for messages. It belongs to the store. */
 const char *store_name(const struct store *store);
 
+/* Returns the absolute path of a store that is a directory, else NULL. */
+const char *store_directory(const struct store *store);
+
 /* Returns the local directory to which captures are written, for checks of free space; NULL: the
  * store has none. */
 const char *store_staging_directory(const struct store *store);
@@ -52,28 +53,9 @@ void store_free(struct store *store);
 
 DEFINE_CLEANUP(free_store, struct store *, store_free)
 
-/*
- * Opens a snapshot, with its files in a local directory as CRIU requires. If the store is a
- * directory, the files are used in place. For a remote store they are copied to a temporary
- * directory in `cache`, except for the shards of bulk data, which are read from the store
- * (bulk/bulk.h). `cache` is a descriptor that remains the caller's, or -1 for the store's scratch
- * directory.
- *
- * `reference` is ID@VERSION, or ID for the highest version. The snapshot can't be deleted until
- * snapshot_free(). Checks the manifest, but not the other files; for those see snapshot/verify.h.
- */
-int store_materialize(struct store *store, const char *reference, int cache,
-                      struct snapshot **ret_snapshot, struct error *error);
-
 /* Returns the highest version of an id, which may be damaged. The caller frees it.
  * "snapshot-missing". */
 int store_newest(struct store *store, const char *id, char **ret_version, struct error *error);
-
-/* Begins a new snapshot (snapshot/writer.h), and removes the leftovers of writers of this id that
- * have died. `version` NULL: reserves the next version for this writer. The store must outlive the
- * writer. "snapshot-exists": the version already exists. */
-int store_begin(struct store *store, const char *id, const char *version,
-                struct snapshot_writer **ret_writer, struct error *error);
 
 enum snapshot_state {
     SNAPSHOT_COMPLETE,    /* the manifest is valid, and its files exist with the right sizes */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a published version of any kind of store. Used only in this folder. */
+/* Reads a published version of any kind of store. */
 #pragma once
 
 #include "basic/cleanup.h"
@@ -10,7 +10,7 @@ struct manifest;
 
 static inline void store_version_close(struct store_version *version)
 {
-    version->store->ops->close(version);
+    version->store->ops->release(version);
 }
 
 DEFINE_CLEANUP(close_version, struct store_version *, store_version_close)
@@ -19,6 +19,7 @@ DEFINE_CLEANUP(close_version, struct store_version *, store_version_close)
  * "snapshot-read". */
 int version_manifest(struct store_version *version, struct manifest **ret_manifest,
                      struct error *error);
+int manifest_load(struct blobs *blobs, struct manifest **ret_manifest, struct error *error);
 
-/* Copies a file to the directory `to`, in which it must not exist yet. */
-int version_copy_file(struct store_version *version, const char *path, int to, struct error *error);
+/* Returns the path or URL of a version, for people. The caller frees it. */
+char *version_location(const struct store *store, const char *id, const char *version);

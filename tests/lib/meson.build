@@ -1,1 +1,7 @@
 subdir('fake-cuda')
+
+# Programs for tests that also know the store slow:// (store-slow.h).
+slow_store = declare_dependency(sources: files('store-slow.c'), dependencies: snapshot,
+  include_directories: include_directories('.'), link_args: '-Wl,--wrap=store_open')
+slow_snapshotctl = executable('slow-snapshotctl', objects: snapshotctl.extract_all_objects(recursive: false),
+  dependencies: [cli, slow_store])

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #include "basic/text.h"
+#include "blob/blob.h"
 #include "bulk/bulk.h"
 #include "fixture.h"
 #include "snapshot/snapshot.h"
@@ -85,7 +87,7 @@ static struct snapshot *open_snapshot(struct store *store, const char *reference
     struct snapshot *snapshot = NULL;
     struct error error = ERROR_INIT;
 
-    must(store_materialize(store, reference, -1, &snapshot, &error), &error);
+    must(store_materialize(store, reference, &snapshot, &error), &error);
     return snapshot;
 }
 
@@ -133,9 +135,8 @@ static void test_empty_store(void **state)
     check_list(store, NULL, "");
     check_list(store, "one", "");
     must_refuse(store_newest(store, "one", &version, &error), &error, "snapshot-missing");
-    must_refuse(store_materialize(store, "one", -1, &snapshot, &error), &error, "snapshot-missing");
-    must_refuse(store_materialize(store, "one@1", -1, &snapshot, &error), &error,
-                "snapshot-missing");
+    must_refuse(store_materialize(store, "one", &snapshot, &error), &error, "snapshot-missing");
+    must_refuse(store_materialize(store, "one@1", &snapshot, &error), &error, "snapshot-missing");
     must_refuse(store_delete(store, "one", &error), &error, "snapshot-missing");
     must_refuse(store_delete(store, "one@1", &error), &error, "snapshot-missing");
     must(store_gc(store, &(struct gc_options){.by_count = true}, &result, &error), &error);
@@ -153,8 +154,7 @@ static void test_published_at_once(void **state)
     check_list(store, NULL, "");
     must(snapshot_writer_seal(writer, 1, NULL, &error), &error);
     check_list(store, NULL, "");
-    must_refuse(store_materialize(store, "one@1", -1, &snapshot, &error), &error,
-                "snapshot-missing");
+    must_refuse(store_materialize(store, "one@1", &snapshot, &error), &error, "snapshot-missing");
     must(publish_snapshot(writer, &error), &error);
     check_list(store, NULL, "one@1 ");
     snapshot_writer_free(writer);
@@ -251,7 +251,7 @@ static void test_damaged(void **state)
     add_snapshot(store, "two", NULL);
     kind->damage(store, "one", "2", "manifest.json");
     check_list(store, NULL, "one@1 one@2! two@1 ");
-    must_refuse(store_materialize(store, "one", -1, &snapshot, &error), &error, "snapshot-damaged");
+    must_refuse(store_materialize(store, "one", &snapshot, &error), &error, "snapshot-damaged");
     assert_int_equal(count_findings(store, "one@1"), 0);
     kind->damage(store, "two", "1", "criu/pages-1.img");
     check_list(store, "two", "two@1 ");
@@ -285,17 +285,84 @@ static void test_in_use(void **state)
     assert_int_equal(kind->count(store), 0);
 }
 
-static void check_range(struct store_version *version, const char *path, uint64_t offset,
-                        size_t length, size_t expected)
+static void test_several_leases(void **state)
+{
+    struct store *store = *state;
+    struct store_version *first = NULL, *second = NULL;
+    struct error error = ERROR_INIT;
+
+    add_snapshot(store, "one", NULL);
+    add_snapshot(store, "one", NULL);
+    must(store->ops->lease(store, "one", "1", &first, &error), &error);
+    must(store->ops->lease(store, "one", "1", &second, &error), &error);
+    must(store_delete(store, "one@2", &error), &error);
+    store->ops->release(first);
+    must_refuse(store_delete(store, "one@1", &error), &error, "snapshot-busy");
+    store->ops->release(second);
+    must(store_delete(store, "one@1", &error), &error);
+    must_refuse(store->ops->lease(store, "one", "1", &first, &error), &error, "snapshot-missing");
+}
+
+/* The entries "a" and "b", with "-" for a missing one. */
+static void check_board(const struct board *board, const char *a, const char *b)
+{
+    char *texts[2];
+
+    board_list(board, (const char *const[]){"a", "b"}, 2, texts);
+    assert_string_equal(texts[0] ? texts[0] : "-", a);
+    assert_string_equal(texts[1] ? texts[1] : "-", b);
+    free(texts[0]);
+    free(texts[1]);
+}
+
+static void test_boards(void **state)
+{
+    struct store *store = *state;
+    const struct board boards[] = {
+        {store, BOARD_GROUP, "one"}, {store, BOARD_GROUP, "two"}, {store, BOARD_SNAPSHOT, "one"}};
+    CLEANUP(free_ptr) char *large = allocate(BOARD_TEXT_MAXIMUM + 2);
+    size_t before;
+
+    add_snapshot(store, "one", NULL);
+    before = kind->count(store);
+    memset(large, 'x', BOARD_TEXT_MAXIMUM + 1);
+    for (size_t i = 0; i < 3; i++) {
+        check_board(&boards[i], "-", "-");
+        assert_int_equal(board_put(&boards[i], "a", "the first text"), 0);
+        assert_int_equal(board_put(&boards[i], "a", "second"), 0);
+        assert_int_equal(board_put(&boards[i], "a", large), -EFBIG);
+        assert_int_equal(board_put(&boards[i], "b", ""), 0);
+        check_board(&boards[i], "second", "");
+    }
+    check_list(store, NULL, "one@1 ");
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(board_put(&boards[i], "a", NULL), 0);
+        check_board(&boards[i], "-", "");
+        assert_int_equal(board_put(&boards[i], "b", NULL), 0);
+        assert_int_equal(board_put(&boards[i], "b", NULL), 0);
+    }
+    assert_int_equal(kind->count(store), before);
+}
+
+static int read_range(struct blobs *blobs, const char *path, uint64_t offset, void *buffer,
+                      size_t length, size_t *ret_length)
+{
+    CLEANUP(close_blob) struct blob *blob = NULL;
+    int r = blob_open(blobs, path, &blob);
+
+    return r < 0 ? r : blob_read(blob, offset, buffer, length, ret_length);
+}
+
+static void check_range(struct blobs *blobs, const char *path, uint64_t offset, size_t length,
+                        size_t expected)
 {
     CLEANUP(free_ptr) char *whole = malloc(PAGES_BYTES + 8);
     CLEANUP(free_ptr) char *part = malloc(length + 1);
-    struct error error = ERROR_INIT;
     size_t n = 12345;
 
     fixture_fill(whole, PAGES_BYTES, PAGES_SEED);
     part[length] = 'x';
-    must(version->store->ops->read_range(version, path, offset, part, length, &n, &error), &error);
+    assert_int_equal(read_range(blobs, path, offset, part, length, &n), 0);
     assert_int_equal(n, expected);
     assert_int_equal(part[length], 'x');
     if (expected > 0)
@@ -303,7 +370,7 @@ static void check_range(struct store_version *version, const char *path, uint64_
 }
 
 struct reader {
-    struct store_version *version;
+    struct blobs *blobs;
     pthread_t thread;
     uint64_t offset;
 };
@@ -313,7 +380,7 @@ static void *read_part(void *context)
     const struct reader *reader = context;
 
     for (int i = 0; i < 20; i++)
-        check_range(reader->version, "criu/pages-1.img", reader->offset, 50000, 50000);
+        check_range(reader->blobs, "criu/pages-1.img", reader->offset, 50000, 50000);
     return NULL;
 }
 
@@ -322,6 +389,7 @@ static void test_ranges(void **state)
     static const char pages[] = "criu/pages-1.img";
     struct store *store = *state;
     struct store_version *version = NULL;
+    struct blobs *blobs;
     struct reader readers[READERS];
     struct store_stat size;
     struct error error = ERROR_INIT;
@@ -329,28 +397,29 @@ static void test_ranges(void **state)
     size_t n;
 
     add_snapshot(store, "one", NULL);
-    must(store->ops->open(store, "one", "1", &version, &error), &error);
+    must(store->ops->lease(store, "one", "1", &version, &error), &error);
+    blobs = store->ops->blobs(version);
     must(store->ops->stat(version, pages, &size, &error), &error);
     assert_int_equal(size.bytes, PAGES_BYTES);
-    check_range(version, pages, 0, PAGES_BYTES + 7, PAGES_BYTES);
-    check_range(version, pages, 0, 0, 0);
-    check_range(version, pages, 4095, 4098, 4098);
-    check_range(version, pages, PAGES_BYTES - 1, 10, 1);
-    check_range(version, pages, PAGES_BYTES, 10, 0);
-    check_range(version, pages, UINT64_MAX - 3, 10, 0);
-    check_range(version, "criu/nothing", 0, 10, 0);
-    must_refuse(store->ops->read_range(version, "criu", 0, &byte, 1, &n, &error), &error,
-                "snapshot-damaged");
-    must_refuse(store->ops->read_range(version, "../1/shm.tar", 0, &byte, 1, &n, &error), &error,
-                "snapshot-damaged");
+    check_range(blobs, pages, 0, PAGES_BYTES + 7, PAGES_BYTES);
+    check_range(blobs, pages, 0, 0, 0);
+    check_range(blobs, pages, 4095, 4098, 4098);
+    check_range(blobs, pages, PAGES_BYTES - 1, 10, 1);
+    check_range(blobs, pages, PAGES_BYTES, 10, 0);
+    check_range(blobs, pages, UINT64_MAX - 3, 10, 0);
+    check_range(blobs, "criu/nothing", 0, 10, 0);
+    assert_true(read_range(blobs, "criu", 0, &byte, 1, &n) < 0);
+    assert_true(read_range(blobs, "../1/shm.tar", 0, &byte, 1, &n) < 0);
+    assert_int_equal(read_range(blobs, "no-file", 0, &byte, 1, &n), -ENOENT);
     must_refuse(store->ops->stat(version, "no-file", &size, &error), &error, "snapshot-damaged");
     for (unsigned i = 0; i < READERS; i++) {
-        readers[i] = (struct reader){.version = version, .offset = i * 50001};
+        readers[i] = (struct reader){.blobs = blobs, .offset = i * 50001};
         assert_int_equal(pthread_create(&readers[i].thread, NULL, read_part, &readers[i]), 0);
     }
     for (unsigned i = 0; i < READERS; i++)
         (void)pthread_join(readers[i].thread, NULL);
-    store->ops->close(version);
+    blobs_free(blobs);
+    store->ops->release(version);
 }
 
 /* Larger than one part of an upload. */
@@ -483,15 +552,14 @@ static void test_hostile_names(void **state)
         must_refuse(store_begin(store, ids[i], NULL, &writer, &error), &error, "snapshot-id");
         must_refuse(store_list(store, ids[i], &list, &error), &error, "snapshot-id");
         must_refuse(store_delete(store, ids[i], &error), &error, "snapshot-id");
-        must_refuse(store_materialize(store, ids[i], -1, &snapshot, &error), &error, "snapshot-id");
+        must_refuse(store_materialize(store, ids[i], &snapshot, &error), &error, "snapshot-id");
     }
     for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
         CLEANUP(free_ptr) char *reference = text_format("one@%s", versions[i]);
 
         must_refuse(store_begin(store, "one", versions[i], &writer, &error), &error, "snapshot-id");
         must_refuse(store_delete(store, reference, &error), &error, "snapshot-id");
-        must_refuse(store_materialize(store, reference, -1, &snapshot, &error), &error,
-                    "snapshot-id");
+        must_refuse(store_materialize(store, reference, &snapshot, &error), &error, "snapshot-id");
     }
     assert_int_equal(kind->count(store), 0);
 }
@@ -525,6 +593,8 @@ int store_conformance_run(const struct store_kind *tested)
         TEST(test_order),
         TEST(test_damaged),
         TEST(test_in_use),
+        TEST(test_several_leases),
+        TEST(test_boards),
         TEST(test_ranges),
         TEST(test_large_file),
         TEST(test_bulk_data),

@@ -29,7 +29,7 @@ struct store_kind {
     /* Lets a writer of the next version of `id` die in the middle. */
     void (*abandon)(struct store *store, const char *id);
 
-    /* Makes `commit` fail in its last step, or work again. */
+    /* Makes `publish` fail in its last step, or work again. */
     void (*fail_commit)(struct store *store, bool fail);
 };
 

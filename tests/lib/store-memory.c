@@ -8,6 +8,7 @@
 
 #include "basic/array.h"
 #include "basic/text.h"
+#include "blob/blob.h"
 #include "fixture.h"
 #include "format/layout.h"
 #include "store/gc.h"
@@ -36,6 +37,7 @@ struct memory_store {
     struct group **groups;
     size_t count;
     bool fails;
+    struct group boards; /* all entries, as KIND/BOARD/NAME */
 };
 
 struct memory_version {
@@ -202,21 +204,110 @@ static int memory_stat(struct store_version *version, const char *path, struct s
     return 0;
 }
 
-static int memory_read_range(struct store_version *version, const char *path, uint64_t offset,
-                             void *buffer, size_t length, size_t *ret_length, struct error *error)
+struct memory_blobs {
+    struct blobs blobs;
+    const struct group *group;
+};
+
+struct memory_blob {
+    struct blob blob;
+    const struct object *object;
+};
+
+static int open_memory_blob(struct blobs *blobs, const char *path, struct blob **ret_blob)
 {
-    const struct object *object = find_object(((struct memory_version *)version)->group, path);
-    size_t left;
+    const struct object *object = find_object(((struct memory_blobs *)blobs)->group, path);
+    struct memory_blob *blob;
 
     if (!object)
-        return error_set(error, "snapshot-damaged", ENOENT, "Can't read '%s'", path);
-    left = offset < object->length ? object->length - (size_t)offset : 0;
-    if (length > left)
-        length = left;
-    if (length > 0)
-        memcpy(buffer, object->data + offset, length);
-    *ret_length = length;
+        return -ENOENT;
+    blob = allocate(sizeof *blob);
+    *blob = (struct memory_blob){.blob = {.blobs = blobs, .fd = -1}, .object = object};
+    *ret_blob = &blob->blob;
     return 0;
+}
+
+static void close_memory_blob(struct blob *blob)
+{
+    free(blob);
+}
+
+static int memory_queue_new(struct blobs *blobs, enum blob_access access, unsigned depth,
+                            struct blob_queue **ret_queue)
+{
+    (void)access;
+    (void)depth;
+    *ret_queue = allocate(sizeof **ret_queue);
+    (*ret_queue)->blobs = blobs;
+    return 0;
+}
+
+static void memory_queue_free(struct blob_queue *queue)
+{
+    free(queue);
+}
+
+static int read_memory_blob(struct blob_queue *queue, struct blob_io *io)
+{
+    const struct object *object = ((struct memory_blob *)io->blob)->object;
+    size_t left = io->offset < object->length ? object->length - (size_t)io->offset : 0;
+
+    (void)queue;
+    io->done = io->length < left ? io->length : left;
+    if (io->done > 0)
+        memcpy(io->buffer, object->data + io->offset, io->done);
+    return 0;
+}
+
+static int complete_nothing(struct blob_queue *queue, bool wait, struct blob_io **ret_io)
+{
+    (void)queue;
+    (void)wait;
+    (void)ret_io;
+    return -EAGAIN;
+}
+
+static void memory_blobs_free(struct blobs *blobs)
+{
+    free(blobs);
+}
+
+static struct blobs *memory_blobs(struct store_version *version)
+{
+    static const struct blob_ops ops = {.open = open_memory_blob,
+                                        .close = close_memory_blob,
+                                        .queue_new = memory_queue_new,
+                                        .queue_free = memory_queue_free,
+                                        .read = read_memory_blob,
+                                        .complete = complete_nothing,
+                                        .free = memory_blobs_free};
+    struct memory_blobs *blobs = allocate(sizeof *blobs);
+
+    *blobs = (struct memory_blobs){.blobs = {.ops = &ops, .remote = true},
+                                   .group = ((struct memory_version *)version)->group};
+    return &blobs->blobs;
+}
+
+static int memory_board_put(const struct board *board, const char *name, const char *text)
+{
+    struct group *boards = &((struct memory_store *)board->store)->boards;
+    CLEANUP(free_ptr) char *path = text_format("%d/%s/%s", (int)board->kind, board->name, name);
+
+    remove_object(boards, path);
+    return text ? write_object(boards, path, 0, text, strlen(text) + 1) : 0;
+}
+
+static void memory_board_list(const struct board *board, const char *const *names, size_t count,
+                              char **ret_texts)
+{
+    for (size_t i = 0; i < count; i++) {
+        CLEANUP(free_ptr)
+        char *path = text_format("%d/%s/%s", (int)board->kind, board->name, names[i]);
+        const struct object *object =
+            find_object(&((struct memory_store *)board->store)->boards, path);
+
+        ret_texts[i] = object ? text_copy(object->data) : NULL;
+    }
 }
 
 static uint64_t next_version(const struct memory_store *store, const char *id)
@@ -229,6 +320,14 @@ static uint64_t next_version(const struct memory_store *store, const char *id)
             latest = version;
     }
     return latest + 1;
+}
+
+static int memory_put(struct store_upload *base, const char *path, uint64_t offset,
+                      const void *data, size_t length, struct error *error)
+{
+    int r = write_object(((struct memory_upload *)base)->group, path, offset, data, length);
+
+    return r < 0 ? error_set(error, "snapshot-write", r, "Can't write '%s'", path) : 0;
 }
 
 static int memory_begin(struct store *base, const char *id, const char *version,
@@ -244,28 +343,20 @@ static int memory_begin(struct store *base, const char *id, const char *version,
     upload->upload = (struct store_upload){
         .store = base,
         .version = version ? text_copy(version) : text_format("%" PRIu64, next_version(store, id)),
-        .directory = -1};
+        .directory = -1,
+        .put = memory_put};
     upload->group = add_group(store, id, upload->upload.version);
     upload->group->users = 1;
     *ret_upload = &upload->upload;
     return 0;
 }
 
-static int memory_put(struct store_upload *base, const char *path, uint64_t offset,
-                      const void *data, size_t length, struct error *error)
-{
-    int r = write_object(((struct memory_upload *)base)->group, path, offset, data, length);
-
-    return r < 0 ? error_set(error, "snapshot-write", r, "Can't write '%s'", path) : 0;
-}
-
-static int memory_commit(struct store_upload *base, const struct seal *seal, const char *manifest,
-                         const char *sum, struct error *error)
+static int memory_publish(struct store_upload *base, const char *manifest, const char *sum,
+                          struct error *error)
 {
     struct memory_upload *upload = (struct memory_upload *)base;
     const struct memory_store *store = (const struct memory_store *)base->store;
 
-    (void)seal;
     if (find_group(store, upload->group->id, base->version))
         return error_set(error, "snapshot-exists", 0, "Can't publish '%s@%s'", upload->group->id,
                          base->version);
@@ -333,22 +424,26 @@ static void memory_free(struct store *base)
 
     while (store->count > 0)
         remove_group(store, store->groups[0]);
+    while (store->boards.count > 0)
+        remove_object(&store->boards, store->boards.objects[0].path);
+    free(store->boards.objects);
     free(store->groups);
     free(store);
 }
 
 static const struct store_ops memory_ops = {
     .list = memory_list,
-    .open = memory_open,
+    .lease = memory_open,
     .stat = memory_stat,
-    .read_range = memory_read_range,
-    .close = memory_close,
+    .blobs = memory_blobs,
+    .release = memory_close,
     .begin = memory_begin,
-    .put = memory_put,
-    .commit = memory_commit,
+    .publish = memory_publish,
     .free_upload = memory_free_upload,
     .remove = memory_remove,
     .collect = memory_collect,
+    .board_put = memory_board_put,
+    .board_list = memory_board_list,
     .free = memory_free,
 };
 
@@ -375,7 +470,7 @@ static void kind_close(struct store *store)
 static size_t kind_count(const struct store *store)
 {
     const struct memory_store *memory = (const struct memory_store *)store;
-    size_t count = memory->count;
+    size_t count = memory->count + memory->boards.count;
 
     for (size_t i = 0; i < memory->count; i++)
         count += memory->groups[i]->count;

@@ -4,6 +4,7 @@
 A restore is stopped right behind its checks. Then every file of the snapshot is exchanged, and the
 restore goes on: it has to use what it has checked. A file may also be a pipe, which waits for a
 writer for ever: no command may wait with it."""
+import contextlib
 import os
 import pathlib
 import signal
@@ -97,6 +98,22 @@ def exchanged(directory, kind, exchange):
     expect_alive(tool, source)
 
 
+def written_into(directory):
+    """The images with the memory are checked, and CRIU reads them again."""
+    def overwrite():
+        for path in place.glob("criu/pages-*.img"):
+            # The restore keeps writers waiting, and then can't tell whether they have written.
+            with contextlib.suppress(BlockingIOError), \
+                    open(os.open(path, os.O_WRONLY | os.O_NONBLOCK), "wb") as file:
+                file.write(b"other")
+
+    tool, _ = start(directory, "big-memory")
+    place = pathlib.Path(tool.checkpoint("s")["path"])
+    problem, status = interrupted(tool, "restore-restored", overwrite, "restore", "s", "--detach")
+    if status not in FAILED or "during the restore" not in problem:
+        raise Failure(f"restore: status {status}: {problem}")
+
+
 def written_through(directory):
     """Where CRIU is about to write its images there are links to a file elsewhere."""
     victim = directory / "victim"
@@ -138,6 +155,7 @@ CASES = [
     ("other files in their places", exchanged, "posix-shm", other_files),
     ("pipes in their places", exchanged, "big-memory", pipes),
     ("no files any more", exchanged, "posix-shm", nothing),
+    ("data is written into large files", written_into),
     ("links where images are written", written_through),
     ("manifest.json is a pipe", unreadable, ["manifest.json"]),
     ("manifest.sum is a pipe", unreadable, ["manifest.sum"]),

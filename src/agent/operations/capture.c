@@ -19,6 +19,7 @@
 #include "protocol/vocabulary.h"
 #include "restore/rehearsal.h"
 #include "snapshot/snapshot.h"
+#include "store/board.h"
 #include "store/gc.h"
 #include "store/store.h"
 
@@ -44,18 +45,13 @@ static int write_done_file(const struct operation *operation, struct error *erro
 {
     const char *id = operation->order->id;
     CLEANUP(free_ptr) char *text = verdict_text(operation, NULL);
-    CLEANUP(close_fd) int base = -1, directory = -1;
     int r = fault_point("agent-done-file", error);
 
     if (r < 0)
         return r;
-    /* Pods may write to the storage, too. So the directory is opened beneath the base, and a
-     * symbolic link can't lead outside. */
-    base = open(operation->store_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    directory = base < 0 ? -errno : file_open_beneath(base, id, O_RDONLY | O_DIRECTORY, 0);
-    r = directory < 0 ? directory : file_write_atomic(directory, SNAPSHOT_DONE, text, strlen(text));
+    r = board_put(&(struct board){operation->store, BOARD_SNAPSHOT, id}, SNAPSHOT_DONE, text);
     return r < 0 ? error_set(error, "snapshot-write", r, "Can't write '%s/%s/" SNAPSHOT_DONE "'",
-                             operation->store_path, id)
+                             store_name(operation->store), id)
                  : 0;
 }
 

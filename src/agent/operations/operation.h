@@ -38,12 +38,11 @@ struct operation {
     const struct agent_settings *settings;
     struct container container;
     json_t *pod; /* from the API server, after operation_check_pod(); NULL: a request by HTTP */
-    bool target_waits;   /* the container of a restore has an entry point that waits for it */
-    char *store_path;    /* directory of the snapshots, as this process sees it */
-    struct store *store; /* opened from `store_path` */
-    char *claim;         /* mount point to be removed at the end; NULL: none */
-    pid_t query_pid;     /* child process that reads the pod from the API server */
-    int answer;          /* pipe from it */
+    bool target_waits; /* the container of a restore has an entry point that waits for it */
+    struct store *store;
+    char *claim;     /* mount point to be removed at the end; NULL: none */
+    pid_t query_pid; /* child process that reads the pod from the API server */
+    int answer;      /* pipe from it */
     struct reporter reporter;
     json_t *result;
     int progress;

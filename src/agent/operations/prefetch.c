@@ -80,7 +80,7 @@ int operation_prefetch(struct operation *operation, struct error *error)
     if (r == 0)
         r = operation_open_store(operation, error);
     if (r == 0)
-        r = store_materialize(operation->store, reference, -1, &snapshot, error);
+        r = store_materialize(operation->store, reference, &snapshot, error);
     if (r == 0)
         r = read_snapshot(operation, snapshot, error);
     snapshot_free(snapshot);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Opens the directory with the snapshots of an operation. Usually it is in the agent's volume, and
+ * Opens the store of an operation. Usually it is below storage.basePath, and
  * depends on the namespace of the container, which comes from the runtime and not from the order.
  * With accessMode podMount it is a volume of the pod. Then this process mounts the volume for
  * itself, in a mount namespace of its own, so that it stays when the container ends.
@@ -182,12 +182,15 @@ static int open_claim(struct operation *operation, const struct container_view *
     }
     if (r < 0)
         return claim_error(operation, error, r, "could not be mounted for the agent");
-    operation->store_path = text_copy(operation->claim);
     return 0;
 }
 
 int operation_open_store(struct operation *operation, struct error *error)
 {
+    CLEANUP(free_ptr)
+    char *scratch = text_format("%s/scratch", operation->settings->state_directory);
+    CLEANUP(free_ptr) char *url = NULL;
+
     if (operation->order->claim_path) {
         CLEANUP(container_view_done) struct container_view view = CONTAINER_VIEW_INIT;
         int r = container_view_read(operation->container.pid, &view, error);
@@ -196,17 +199,16 @@ int operation_open_store(struct operation *operation, struct error *error)
             r = open_claim(operation, &view, error);
         if (r < 0)
             return r;
-    } else {
-        operation->store_path =
-            agent_settings_store(operation->settings, operation->container.pod_namespace);
     }
-    return store_open(operation->store_path, NULL, &operation->store, error);
+    url = operation->claim
+              ? text_copy(operation->claim)
+              : agent_settings_store(operation->settings, operation->container.pod_namespace);
+    return store_open(url, &(struct store_options){.scratch = scratch}, &operation->store, error);
 }
 
 void operation_close_store(struct operation *operation)
 {
     store_free(STEAL_PTR(operation->store));
-    free(STEAL_PTR(operation->store_path));
     if (!operation->claim)
         return;
     /* The mount would end with this process's namespace, but its directory would stay on the node.

@@ -53,7 +53,7 @@ static void print_report(const struct snapshot *snapshot, const struct verify_re
                  bytes, time);
 }
 
-static void record_result(const struct store *store, const struct snapshot *snapshot,
+static void record_result(struct store *store, const struct snapshot *snapshot,
                           const struct verify_report *report)
 {
     CLEANUP(error_done) struct error found = ERROR_INIT;

@@ -43,8 +43,7 @@ static void test_records_and_logs_are_not_in_the_store(void **state)
 {
     const struct agent_settings settings = {.state_directory = (char *)"/run/agent"};
     struct order order = {.kind = ORDER_CAPTURE, .id = (char *)"one"};
-    struct operation operation = {
-        .order = &order, .settings = &settings, .store_path = (char *)"/store"};
+    struct operation operation = {.order = &order, .settings = &settings};
 
     (void)state;
     assert_string_equal(operation_capture_request(&operation, NULL).state, "/run/agent");

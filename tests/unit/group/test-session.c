@@ -27,8 +27,10 @@ struct schedule {
 
 static enum outcome run_member(const char *store, const struct schedule *schedule, unsigned rank)
 {
-    const struct group_request request = {
-        .store = store, .name = "g", .member = {rank, schedule->size}, .timeout_seconds = SECONDS};
+    const struct group_request request = {.store = fixture_store(store),
+                                          .name = "g",
+                                          .member = {rank, schedule->size},
+                                          .timeout_seconds = SECONDS};
     CLEANUP(error_done) struct error error = ERROR_INIT;
     unsigned seed = schedule->seed * MEMBERS_MAXIMUM + rank;
     struct group *group;

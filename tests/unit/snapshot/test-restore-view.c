@@ -6,13 +6,16 @@
 
 #include <cmocka.h>
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "basic/text.h"
 #include "fixture.h"
 #include "snapshot/snapshot.h"
+#include "store/scratch.h"
 
 enum { LARGE = 3 << 20 };
 
@@ -49,7 +52,7 @@ static void expect_copied(json_t *manifest, bool deleted_files)
     char *root = fixture_root();
 
     publish(root, manifest);
-    assert_int_equal(store_materialize(fixture_store(root), "one", -1, &snapshot, NULL), 0);
+    assert_int_equal(store_materialize(fixture_store(root), "one", &snapshot, NULL), 0);
     assert_int_equal(snapshot_create_view(snapshot, NULL), 0);
     assert_true(is_copied(snapshot, "criu/core-1.img"));
     assert_false(is_copied(snapshot, "criu/pages-1.img"));
@@ -66,9 +69,49 @@ static void test_large_files(void **state)
     expect_copied(json_pack("{s{}}", "container"), true);
 }
 
+enum writer { NO_WRITER, WRITER_BEFORE, WRITER_AFTER };
+
+static void expect_checked_bytes(enum writer writer)
+{
+    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    char *root = fixture_root();
+    CLEANUP(free_ptr) char *path = text_format("%s/one/versions/1/criu/pages-1.img", root);
+    CLEANUP(close_fd) int fd = -1;
+    bool has_leases;
+
+    publish(root, json_object());
+    assert_int_equal(store_materialize(fixture_store(root), "one", &snapshot, NULL), 0);
+    has_leases = scratch_locks_reach_all(snapshot_stored(snapshot));
+    if (writer == WRITER_BEFORE)
+        fd = open(path, O_WRONLY | O_CLOEXEC);
+    assert_int_equal(snapshot_create_view(snapshot, NULL), 0);
+    assert_int_equal(is_copied(snapshot, "criu/pages-1.img"), fd >= 0 && has_leases);
+    if (writer == WRITER_AFTER) {
+        /* Without O_NONBLOCK it would wait for the end of the restore, for up to 45 s. */
+        fd = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+        assert_true(has_leases ? fd < 0 && errno == EWOULDBLOCK
+                               : futimens(fd, (struct timespec[]){{1, 0}, {1, 0}}) == 0);
+    }
+    assert_int_equal(snapshot_check_view(snapshot, &error) < 0, writer == WRITER_AFTER);
+    assert_int_equal(error_is(&error, "snapshot-read"), writer == WRITER_AFTER);
+    fixture_root_remove(root);
+}
+
+static void test_writers_of_large_files(void **state)
+{
+    (void)state;
+    if (geteuid() != 0)
+        skip();
+    expect_checked_bytes(NO_WRITER);
+    expect_checked_bytes(WRITER_BEFORE);
+    expect_checked_bytes(WRITER_AFTER);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_large_files)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_large_files),
+                                       cmocka_unit_test(test_writers_of_large_files)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -60,8 +60,7 @@ static void refuse_open(struct scene *scene, const char *reference, const char *
     struct snapshot *snapshot = NULL;
     struct error error = ERROR_INIT;
 
-    assert_true(store_materialize(fixture_store(scene->root), reference, -1, &snapshot, &error) <
-                0);
+    assert_true(store_materialize(fixture_store(scene->root), reference, &snapshot, &error) < 0);
     assert_null(snapshot);
     if (!error_is(&error, code))
         fail_msg("%s instead of %s: %s", error.code, code, error.message);
@@ -74,7 +73,7 @@ static struct verify_report verify(struct scene *scene, enum verify_scope scope,
     struct verify_report report = VERIFY_REPORT_INIT;
     struct error error = ERROR_INIT;
 
-    if (store_materialize(fixture_store(scene->root), "one", -1, &snapshot, &error) < 0 ||
+    if (store_materialize(fixture_store(scene->root), "one", &snapshot, &error) < 0 ||
         snapshot_verify(snapshot, scope, threads, &report, NULL, &error) < 0)
         fail_msg("%s", error.message);
     return report;
@@ -142,8 +141,8 @@ static void test_not_there(void **state)
     assert_int_equal(directory_create_all(other, 0700), 0);
     refuse_open(scene, "other", "snapshot-missing");
     root = text_format("%s/nowhere", scene->root);
-    assert_true(store_materialize(fixture_store(root), "one", -1, &(struct snapshot *){NULL},
-                                  NULL) == -ENOENT);
+    assert_true(store_materialize(fixture_store(root), "one", &(struct snapshot *){NULL}, NULL) ==
+                -ENOENT);
 }
 
 static void test_latest_is_not_replaced_by_older(void **state)
@@ -215,7 +214,7 @@ static void test_moved(void **state)
     struct snapshot *snapshot = NULL;
 
     assert_int_equal(rename(from, to), 0);
-    assert_int_equal(store_materialize(fixture_store(scene->root), "two", -1, &snapshot, NULL), 0);
+    assert_int_equal(store_materialize(fixture_store(scene->root), "two", &snapshot, NULL), 0);
     assert_string_equal(snapshot_id(snapshot), "two");
     snapshot_free(snapshot);
     snapshot_free(NULL);
@@ -231,7 +230,7 @@ static void test_open_file(void **state)
     CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
     CLEANUP(close_fd) int fd = -1;
 
-    assert_int_equal(store_materialize(fixture_store(scene->root), "one", -1, &snapshot, NULL), 0);
+    assert_int_equal(store_materialize(fixture_store(scene->root), "one", &snapshot, NULL), 0);
     fd = snapshot_open_file(snapshot, "criu/core-1.img");
     assert_true(fd >= 0);
     assert_int_equal(snapshot_open_file(snapshot, "manifest.json"), -ENOENT);
@@ -369,7 +368,7 @@ static int verify_as_nobody(const char *root)
     CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
     CLEANUP(verify_report_done) struct verify_report report = VERIFY_REPORT_INIT;
 
-    if (store_materialize(fixture_store(root), "one", -1, &snapshot, NULL) < 0)
+    if (store_materialize(fixture_store(root), "one", &snapshot, NULL) < 0)
         return 1;
     if (fchownat(snapshot_directory(snapshot), "shm.tar", 0, 0, 0) == 0 &&
         (setresgid(65534, 65534, 65534) < 0 || setresuid(65534, 65534, 65534) < 0))
@@ -403,7 +402,7 @@ static void test_beside_other_work(void **state)
     struct verification *verification = NULL;
     struct verify_report report = VERIFY_REPORT_INIT;
 
-    assert_int_equal(store_materialize(fixture_store(scene->root), "one", -1, &snapshot, NULL), 0);
+    assert_int_equal(store_materialize(fixture_store(scene->root), "one", &snapshot, NULL), 0);
     for (int damaged = 0; damaged < 2; damaged++) {
         assert_int_equal(snapshot_verify_start(snapshot, VERIFY_BULK, 2, &verification, NULL), 0);
         assert_int_equal(snapshot_verify_finish(verification, &report, NULL), 0);

@@ -8,5 +8,5 @@ test('store-conformance',
   executable('test-store-conformance', 'test-conformance.c',
     files('../../lib/store-conformance.c', '../../lib/store-memory.c'),
     include_directories: include_directories('../../lib'),
-    dependencies: [snapshot_fixture, dependency('threads')]),
-  suite: ['unit', 'thread'], timeout: 120)
+    dependencies: [snapshot_fixture, slow_store, dependency('threads')]),
+  suite: ['unit', 'thread'], timeout: 300)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the conformance tests for the directory store and for a store in memory. */
+/* Runs the conformance tests for the directory store and for the two stores of the tests. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +10,7 @@
 #include "fixture.h"
 #include "store-conformance.h"
 #include "store-memory.h"
+#include "store-slow.h"
 #include "store/tree.h"
 
 #define MUST(condition)                                                           \
@@ -19,6 +20,24 @@
             abort();                                                              \
         }                                                                         \
     } while (0)
+
+/* The slow store keeps its data in a directory, too. */
+static const char *directory_of(const struct store *store)
+{
+    return store_name(store) + (store_directory(store) ? 0 : strlen(SLOW_SCHEME));
+}
+
+static struct store *slow_kind_open(void)
+{
+    CLEANUP(free_ptr) char *root = fixture_root();
+    CLEANUP(free_ptr) char *url = text_format(SLOW_SCHEME "%s/store", root);
+    CLEANUP(free_ptr) char *scratch = text_format("%s/scratch", root);
+    struct store *store = NULL;
+
+    MUST(directory_create_all(url + strlen(SLOW_SCHEME), 0700) == 0);
+    MUST(store_open(url, &(struct store_options){.scratch = scratch}, &store, NULL) == 0);
+    return store;
+}
 
 static struct store *kind_open(void)
 {
@@ -31,8 +50,10 @@ static struct store *kind_open(void)
 
 static void kind_close(struct store *store)
 {
-    char *root = text_copy(store_name(store));
+    char *root = text_copy(directory_of(store));
 
+    if (!store_directory(store))
+        *strrchr(root, '/') = 0;
     (void)unsetenv("STASIS_FAULT");
     store_free(store);
     fixture_root_remove(root);
@@ -40,7 +61,7 @@ static void kind_close(struct store *store)
 
 static size_t kind_count(const struct store *store)
 {
-    CLEANUP(close_fd) int fd = open(store_name(store), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(close_fd) int fd = open(directory_of(store), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     CLEANUP(tree_done) struct tree tree = TREE_INIT;
 
     MUST(tree_read(fd, &tree, NULL) == 0);
@@ -50,7 +71,7 @@ static size_t kind_count(const struct store *store)
 static void kind_damage(struct store *store, const char *id, const char *version, const char *path)
 {
     CLEANUP(free_ptr)
-    char *whole = text_format("%s/%s/versions/%s/%s", store_name(store), id, version, path);
+    char *whole = text_format("%s/%s/versions/%s/%s", directory_of(store), id, version, path);
     CLEANUP(close_fd) int fd = open(whole, O_RDWR | O_CLOEXEC);
     char byte = 0;
 
@@ -62,7 +83,7 @@ static void kind_damage(struct store *store, const char *id, const char *version
 static void kind_plant(struct store *store, const char *id, const char *version)
 {
     CLEANUP(free_ptr)
-    char *path = text_format("%s/%s/versions/%s", store_name(store), id, version);
+    char *path = text_format("%s/%s/versions/%s", directory_of(store), id, version);
 
     MUST(directory_create_all(path, 0700) == 0);
 }
@@ -82,7 +103,7 @@ static int begin_and_end(const char *reference)
 
 static void kind_abandon(struct store *store, const char *id)
 {
-    CLEANUP(free_ptr) char *reference = text_format("%s/%s", store_name(store), id);
+    CLEANUP(free_ptr) char *reference = text_format("%s/%s", directory_of(store), id);
 
     MUST(fixture_child(begin_and_end, reference, "") == 0);
 }
@@ -105,6 +126,10 @@ int main(void)
         .abandon = kind_abandon,
         .fail_commit = kind_fail_commit,
     };
+    struct store_kind slow = directory;
 
-    return store_conformance_run(&directory) + store_conformance_run(&memory_store_kind);
+    slow.name = "slow store";
+    slow.open = slow_kind_open;
+    return store_conformance_run(&directory) + store_conformance_run(&memory_store_kind) +
+           store_conformance_run(&slow);
 }
