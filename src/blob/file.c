@@ -227,6 +227,8 @@ static int start_file_read(struct blob_queue *base, struct blob_io *io)
     const struct file_blob *file = (const struct file_blob *)io->blob;
     bool within = io->offset <= file->size && io->length <= file->size - io->offset;
 
+    if (io->offset > INT64_MAX) /* beyond the end of any file, but pread(2) refuses it */
+        return 0;
     if (queue->access == BLOB_AHEAD && is_in_page_cache(file->base.fd, io->offset + io->length - 1))
         io->done = io->length;
     if (queue->access >= BLOB_DIRECT && file->direct >= 0 &&
