@@ -379,19 +379,6 @@ static int enter_target_namespaces(const struct criu_location *location, int *re
     return r;
 }
 
-/* Keeps two descriptors, as 3 and 4, and closes all others. */
-static void keep_for_clean_up(int images, int root)
-{
-    CLEANUP(close_fd) int first = fd_duplicate(images, SAFE_FD);
-    CLEANUP(close_fd) int second = fd_duplicate(root, SAFE_FD);
-
-    if (first < 0 || second < 0 || dup3(first, 3, O_CLOEXEC) < 0 || dup3(second, 4, O_CLOEXEC) < 0)
-        return;
-    /* Another process may wait for the other end of a pipe or socket to close, and would take an
-     * open copy here for a sign of life. */
-    (void)close_range(5, ~0U, 0);
-}
-
 int criu_reap(pid_t pid)
 {
     siginfo_t end = {0};
@@ -415,6 +402,7 @@ _Noreturn static void run_in_target(const struct criu_launch *launch,
 {
     struct criu_guard guard = launch->guard ? *launch->guard : CRIU_GUARD_INIT;
     struct criu_launch inside = *launch;
+    const int kept[] = {sender, launch->images_directory, location->root};
     int status;
     pid_t pid;
 
@@ -427,14 +415,14 @@ _Noreturn static void run_in_target(const struct criu_launch *launch,
     inside.undo_log = guard.memory;
     if (criu_start_here(&inside, sender, &pid, NULL) < 0)
         _exit(127);
-    if (location->clean_up)
-        keep_for_clean_up(launch->images_directory, location->root);
-    else
-        (void)close_range(3, ~0U, 0);
+    /* Another process may wait for the other end of a pipe or socket to close, and would take an
+     * open copy here for a sign of life. */
+    fd_close_others(STDERR_FILENO + 1, kept, location->clean_up ? 3 : 1);
     status = criu_reap(pid);
+    (void)ipc_send(sender, &status, sizeof status, NULL, 0);
     criu_guard_finish(&guard);
     if (location->clean_up && status != 0)
-        location->clean_up(3, 4);
+        location->clean_up(launch->images_directory, location->root);
     _exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128);
 }
 

@@ -80,7 +80,9 @@ char *criu_identify(const char *path);
 
 /* Starts CRIU in a child of this process, in the pid namespace that this process has chosen for its
  * children. For callers that are in the right namespaces already. `sender`: one end of an ipc_pair,
- * through which CRIU's socket is sent; the other end is for criu_session_open(). "criu-start". */
+ * through which CRIU's socket is sent; the other end is for criu_session_open(). The caller keeps
+ * `sender` until it has reaped CRIU, and then sends the status of waitpid(2) there, as an int.
+ * "criu-start". */
 int criu_start_here(const struct criu_launch *launch, int sender, pid_t *ret_pid,
                     struct error *error);
 

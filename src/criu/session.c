@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "basic/clock.h"
+#include "basic/file.h"
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
@@ -21,6 +22,7 @@
 #include "criu/inside/guard/undo-log.h"
 #include "criu/launch.h"
 #include "criu/log.h"
+#include "proc/ending.h"
 #include "proc/thread-id.h"
 #include "proc/tree.h"
 
@@ -31,6 +33,7 @@ enum {
     TICK_MSEC = 200,
     SILENCE_MSEC = 1000, /* without a message from CRIU, before its state is checked */
     UNDO_SECONDS = 10,
+    END_REPORT_MSEC = 5000,
 };
 
 enum session_state {
@@ -46,6 +49,7 @@ struct criu_session {
     struct criu_session_options options;
     int socket;
     int process; /* pidfd of CRIU itself: its socket may stay open in a child that outlives it */
+    int parent;  /* socket on which CRIU's parent reports how it has ended (criu/launch.h) */
     enum session_state state;
     const char *action; /* "save", "restore": for messages */
     const char *log;    /* CRIU's log of this request, in the work directory */
@@ -82,9 +86,14 @@ int criu_session_open(int receiver, const struct criu_session_options *options,
 {
     struct criu_session *session;
     int own[2] = {-1, -1};
-    char byte;
-    ssize_t length = ipc_receive(receiver, &byte, 1, own, 2, START_TIMEOUT_MSEC);
+    int status;
+    ssize_t length = ipc_receive(receiver, &status, sizeof status, own, 2, START_TIMEOUT_MSEC);
 
+    if (length == sizeof status) {
+        CLEANUP(free_ptr) char *end = process_end_text(status);
+
+        return error_set(error, "criu-start", ECONNRESET, "CRIU ended %s before it started", end);
+    }
     if (length <= 0 || own[1] < 0)
         return error_set(error, "criu-start",
                          length == -EAGAIN ? ETIMEDOUT
@@ -95,6 +104,7 @@ int criu_session_open(int receiver, const struct criu_session_options *options,
     *session = (struct criu_session){.options = *options,
                                      .socket = own[0],
                                      .process = own[1],
+                                     .parent = fd_duplicate(receiver, 0),
                                      .guard = CRIU_GUARD_INIT,
                                      .message = allocate(MESSAGE_MAXIMUM)};
     *ret_session = session;
@@ -137,6 +147,23 @@ int criu_session_start(const struct criu_launch *launch, const struct criu_locat
     return 0;
 }
 
+/* Reports that CRIU is gone, with its signal or exit status: a CRIU that is killed, or that our
+ * library ends, logs nothing. */
+static int session_report_death(const struct criu_session *session, const char *when,
+                                struct error *error)
+{
+    CLEANUP(free_ptr) char *end = NULL;
+    int status;
+
+    if (!error || session->revoked)
+        return error_set(error, "criu-died", ECONNRESET, "CRIU ended %s", when);
+    if (ipc_receive(session->parent, &status, sizeof status, NULL, 0, END_REPORT_MSEC) !=
+        sizeof status)
+        return error_set(error, "criu-died", ECONNRESET, "CRIU or its parent ended %s", when);
+    end = process_end_text(status);
+    return error_set(error, "criu-died", ECONNRESET, "CRIU ended %s %s", end, when);
+}
+
 static int session_send(struct criu_session *session, const Criu__Request *request,
                         struct error *error)
 {
@@ -148,7 +175,12 @@ static int session_send(struct criu_session *session, const Criu__Request *reque
     r = ipc_send(session->socket, data, length, NULL, 0);
     if (r < 0) {
         session->state = SESSION_OVER;
-        return error_set(error, "criu-died", r, "Can't send a request to CRIU");
+        if (r != -EPIPE && r != -ECONNRESET)
+            return error_set(error, "criu-died", r, "Can't send a request to CRIU");
+        r = session_report_death(session, "while it waited for a request", error);
+        if (session->log)
+            criu_log_explain(session->options.work_directory, session->log, error);
+        return r;
     }
     session->state = SESSION_WORKING;
     return 0;
@@ -282,9 +314,7 @@ static int session_wait_readable(struct criu_session *session, struct error *err
     /* CRIU may have sent its answer and ended between the checks of the two descriptors. */
     if (waits[0].revents || poll(waits, 1, 0) > 0)
         return 0;
-    return waits[1].revents
-               ? error_set(error, "criu-died", ECONNRESET, "CRIU ended before it answered")
-               : error_set(error, "criu-died", ECHILD, "CRIU and its helper ended");
+    return session_report_death(session, "before it answered", error);
 }
 
 static int session_receive(struct criu_session *session, Criu__Response **ret_response,
@@ -299,9 +329,10 @@ static int session_receive(struct criu_session *session, Criu__Response **ret_re
         ipc_receive(session->socket, session->message, MESSAGE_MAXIMUM, NULL, 0, IPC_WAIT_FOREVER);
     if (length == -EMSGSIZE)
         return error_set(error, "criu-protocol", EMSGSIZE, "CRIU's answer is too large");
-    if (length <= 0)
-        return error_set(error, "criu-died", length < 0 ? (int)length : ECONNRESET,
-                         "CRIU ended before it answered");
+    if (length == 0 || length == -ECONNRESET)
+        return session_report_death(session, "before it answered", error);
+    if (length < 0)
+        return error_set(error, "criu-died", (int)length, "Can't receive CRIU's answer");
     *ret_response = criu__response__unpack(NULL, (size_t)length, session->message);
     if (!*ret_response)
         return error_set(error, "criu-protocol", EBADMSG, "CRIU's answer can't be decoded");
@@ -437,7 +468,7 @@ int criu_session_check_alive(const struct criu_session *session, struct error *e
     if (poll(ends, 2, 0) != 0 ||
         (child > 0 &&
          (waitid(P_PID, (id_t)child, &end, WEXITED | WNOHANG | WNOWAIT) < 0 || end.si_pid != 0)))
-        return error_set(error, "criu-died", ECHILD, "CRIU ended before the tree was saved");
+        return session_report_death(session, "before its work was done", error);
     return 0;
 }
 
@@ -469,6 +500,7 @@ void criu_session_free(struct criu_session *session)
     }
     close_fd(&session->socket);
     close_fd(&session->process);
+    close_fd(&session->parent);
     if (session->options.process > 0)
         (void)criu_reap(session->options.process);
     criu_guard_done(&session->guard);

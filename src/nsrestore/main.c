@@ -63,8 +63,8 @@ static int enter_and_start(struct nsrestore *self, struct error *error)
     self->plan.criu.load_namespace = self->target.host_mounts;
     if (r == 0)
         r = reaper_start(&self->plan.criu, self->plan.carrier, &self->reaper, error);
-    /* Only CRIU may keep the other end open, so that the caller notices if CRIU ends before it
-     * has sent its socket. */
+    /* Only CRIU and the reaper may keep the other end open, so that the caller notices if they
+     * end before CRIU has sent its socket. */
     close_fd(&self->plan.carrier);
     if (self->plan.holder >= 0)
         avoid_out_of_memory_kill(&self->target);

@@ -15,12 +15,13 @@
 #include "basic/child.h"
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/ipc.h"
 #include "nsrestore/target.h"
 
 enum { RELEASE = '.', FIRST_FREE_FD = 300, CRIU_END_MSEC = 10000 };
 
 /* Descriptors of the reaper. All others are closed. */
-enum { LINE = 3, SIGNALS, CHILDREN, FIRST_OTHER };
+enum { LINE = 3, SIGNALS, CHILDREN, CARRIER, FIRST_OTHER };
 
 /* Reaps CRIU if it has ended, and returns whether it has failed. */
 static bool reap_criu(pid_t *criu)
@@ -34,6 +35,7 @@ static bool reap_criu(pid_t *criu)
     if (*criu <= 0 || waitpid(*criu, &status, WNOHANG) != *criu)
         return false;
     *criu = 0;
+    (void)ipc_send(CARRIER, &status, sizeof status, NULL, 0); /* see criu_start_here() */
     return status != 0;
 }
 
@@ -112,7 +114,7 @@ static int run_reaper(void *context)
 {
     const struct reaper_start *start = context;
     sigset_t child;
-    int line, signals, children;
+    int line, signals, children, carrier;
     pid_t criu;
 
     (void)prctl(PR_SET_NAME, "stasis-reaper");
@@ -129,14 +131,16 @@ static int run_reaper(void *context)
     if (signals < 0 || criu_start_here(start->launch, start->carrier, &criu, NULL) < 0)
         return 127;
     /* Close all other descriptors. Otherwise this process would keep sockets open, and their other
-     * ends would not notice when CRIU or nsrestore ends. The three that stay are first moved out of
+     * ends would not notice when CRIU or nsrestore ends. The four that stay are first moved out of
      * the way, because their current numbers may overlap with the new ones. */
     line = fd_duplicate(start->line, FIRST_FREE_FD);
     signals = fd_duplicate(signals, FIRST_FREE_FD);
     children = fd_duplicate(children, FIRST_FREE_FD);
+    carrier = fd_duplicate(start->carrier, FIRST_FREE_FD);
     (void)dup3(line, LINE, O_CLOEXEC);
     (void)dup3(signals, SIGNALS, O_CLOEXEC);
     (void)dup3(children, CHILDREN, O_CLOEXEC);
+    (void)dup3(carrier, CARRIER, O_CLOEXEC);
     (void)close_range(FIRST_OTHER, ~0U, 0);
     if (!wait_for_release(&criu))
         end_all(criu);

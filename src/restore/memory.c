@@ -63,8 +63,8 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
     if (r == 0)
         r = process_read(criu_session_pid(session), &criu, error);
     /* If CRIU still runs, no other process has had its id. */
-    if (r == 0 && criu_session_pid(session) != criu.pid)
-        r = error_set(error, "criu-died", ECHILD, "CRIU ended before it created the processes");
+    if (r == 0)
+        r = criu_session_check_alive(session, error);
     if (r == 0)
         r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)

@@ -57,6 +57,7 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
     if (r == 0)
         r = criu_start_here(&launch, restore->criu_sender, &criu, error);
     if (r == 0)
-        *ret_begun = (struct supervisor_begun){.root = -1, .main = -1, .helper = criu};
+        *ret_begun = (struct supervisor_begun){
+            .root = -1, .main = -1, .helper = criu, .helper_socket = restore->criu_sender};
     return r;
 }

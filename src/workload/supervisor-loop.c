@@ -16,6 +16,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/file.h"
+#include "basic/ipc.h"
 #include "basic/text.h"
 #include "workload/supervisor-message.h"
 
@@ -109,8 +110,11 @@ static void reap_ended(struct supervisor_loop *loop)
             loop->root_ended = true;
             loop->root_status = status;
         }
-        if (pid == loop->helper)
+        if (pid == loop->helper) {
             loop->helper = 0;
+            (void)ipc_send(loop->helper_socket, &status, sizeof status, NULL, 0);
+            close_fd(&loop->helper_socket);
+        }
         ended[ended_count++ % ENDED_KEPT] = (struct ended){.pid = pid, .status = status};
     }
     /* The workload includes all descendants of its root process. Orphans become our children, so

@@ -10,14 +10,15 @@
 #include "workload/supervisor-message.h"
 
 struct supervisor_loop {
-    int socket;    /* to the process that started us; -1 once that is gone */
-    int directory; /* open directory with the state of the workload */
-    int lock;      /* open lock file, which holds the lock */
-    int master;    /* terminal, or -1; never blocks */
-    int pipe;      /* reading end, or -1 */
-    int log;       /* receives the output of both */
-    pid_t root;    /* -1 until known */
-    pid_t helper;  /* see struct supervisor_begun; 0: none */
+    int socket;        /* to the process that started us; -1 once that is gone */
+    int directory;     /* open directory with the state of the workload */
+    int lock;          /* open lock file, which holds the lock */
+    int master;        /* terminal, or -1; never blocks */
+    int pipe;          /* reading end, or -1 */
+    int log;           /* receives the output of both */
+    pid_t root;        /* -1 until known */
+    pid_t helper;      /* see struct supervisor_begun; 0: none */
+    int helper_socket; /* the same; -1: none */
     bool root_ended;
     int root_status; /* status of waitpid(2) */
     bool released;

@@ -94,7 +94,8 @@ static int prepare_stdio(const struct supervisor_plan *plan, struct supervisor_s
  * inherited pipe would otherwise never see its end. */
 static void close_other_fds(const struct supervisor_loop *loop)
 {
-    int kept[] = {loop->socket, loop->directory, loop->lock, loop->master, loop->pipe, loop->log};
+    int kept[] = {loop->socket, loop->directory, loop->lock,         loop->master,
+                  loop->pipe,   loop->log,       loop->helper_socket};
 
     fd_close_others(STDERR_FILENO + 1, kept, sizeof kept / sizeof kept[0]);
 }
@@ -118,6 +119,7 @@ static int begin_workload(const struct supervisor_plan *plan, struct supervisor_
         return r;
     loop->root = begun.root;
     loop->helper = begun.helper;
+    loop->helper_socket = begun.helper > 0 ? begun.helper_socket : -1;
     return supervisor_send_begun(loop->socket, &begun);
 }
 

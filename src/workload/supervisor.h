@@ -41,6 +41,7 @@ struct supervisor_begun {
     /* A process that cleans up when the process that controls it is gone (CRIU); 0: none. The
      * supervisor then waits for it before it ends. */
     pid_t helper;
+    int helper_socket; /* with a helper: gets its status of waitpid(2), as an int */
 };
 
 /* Runs in the supervisor and starts the first process of the workload, or CRIU to restore it. */

@@ -374,6 +374,8 @@ class Suite:
         setup = self.setup
         if "snapshotctl" not in victim:
             check(done.code or done.status == 0, f"expected it to say what happened: {done}")
+        if victim == "criu" and done.code == "criu-died":
+            check("CRIU ended by signal 9" in done.message, f"expected it to name the signal: {done}")
         if victim in WITH_TARGET:
             self.expect_gone_together(done, victim, point in self.RUNS_ALREADY)
         elif "snapshotctl" in victim and point == "nsrestore-release":

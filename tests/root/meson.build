@@ -222,6 +222,9 @@ test(
   timeout: 300,
 )
 
+test('criu died', python, args: [harness, files('criu-died.py')], depends: snapshotctl, suite: 'root',
+  protocol: 'tap', timeout: 300)
+
 test('released', python, args: [harness, files('released.py')], depends: snapshotctl, suite: 'root',
   protocol: 'tap', timeout: 120)
 

@@ -13,6 +13,7 @@
 
 #include "basic/child.h"
 #include "basic/cleanup.h"
+#include "basic/ipc.h"
 #include "nsrestore/reaper.h"
 #include "nsrestore/target.h"
 
@@ -58,13 +59,18 @@ int proc_make(const struct mount *like)
     return -EPERM;
 }
 
+static int receiver = -1; /* of the last restore */
+
 static struct reaper start_restore(int status)
 {
     struct reaper reaper = REAPER_INIT;
+    CLEANUP(close_fd) int carrier = -1;
 
     criu_status = status;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets), 0);
-    assert_int_equal(reaper_start(NULL, -1, &reaper, NULL), 0);
+    close_fd(&receiver);
+    assert_int_equal(ipc_pair(&receiver, &carrier), 0);
+    assert_int_equal(reaper_start(NULL, carrier, &reaper, NULL), 0);
     close_fd(&sockets[1]);
     return reaper;
 }
@@ -106,6 +112,19 @@ static void test_finish_kills_orphans_before_it_returns(void **state)
     expect_ended(0);
 }
 
+static void test_status_of_criu_is_reported(void **state)
+{
+    struct reaper reaper = start_restore(7);
+    int status = 0;
+
+    (void)state;
+    assert_int_equal(ipc_receive(receiver, &status, sizeof status, NULL, 0, IPC_WAIT_FOREVER),
+                     sizeof status);
+    assert_int_equal(child_result(status), -7);
+    reaper_finish(&reaper);
+    close_fd(&sockets[0]);
+}
+
 static void test_failure_of_criu_kills_orphans(void **state)
 {
     struct reaper reaper = start_restore(1);
@@ -120,6 +139,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_release_keeps_restored_processes),
         cmocka_unit_test(test_finish_kills_orphans_before_it_returns),
+        cmocka_unit_test(test_status_of_criu_is_reported),
         cmocka_unit_test(test_failure_of_criu_kills_orphans),
     };
 
