@@ -44,7 +44,7 @@ def fault_capture(source, point, how, *options):
     else:
         check(done.status == -signal.SIGKILL, f"{point}: {done}")
     try:
-        source.unhurt()
+        source.unhurt(*options)
     except Failure as failure:
         raise Failure(f"{point} {how} {options}: {failure}") from None
 
@@ -113,15 +113,14 @@ def test_capture_survives_kills(setup):
     source = never_pauses(setup)
     start = time.monotonic()
     source.save("--leave-running")
-    for number, (victims, moment) in enumerate(kills(setup, time.monotonic() - start)):
+    seconds = time.monotonic() - start
+    source.verify_sums()  # from here on, that snapshot can't pass for the state of the source
+    for number, (victims, moment) in enumerate(kills(setup, seconds)):
         options = ["--leave-running"] if number % 3 else []
         done, killed = kill_at(source, victims, moment, "checkpoint", source.name, *options)
         try:
             check(done.status == 0 or killed, str(done))
-            source.settled()
-            if "criu" in victims and done.status != 0 and not alive(source.pid):
-                source = never_pauses(setup)  # CRIU was just looking into a thread, which is lost
-            source.unhurt()
+            source.unhurt(*options)
         except Failure as failure:
             raise Failure(f"{victims} killed after {moment:.3f} s, {options}: {failure}\n{done}") \
                 from None

@@ -117,18 +117,20 @@ class Program:
     def settled(self):
         wait_until(lambda: not self.helpers(), "the end of all helpers")
 
-    def unhurt(self):
-        """After a capture that may have gone wrong: it runs on, or a complete snapshot is there."""
+    def unhurt(self, *options):
+        """After a capture with these options that may have gone wrong: it runs on. Unless it was to be left
+        running, it may also have ended with a complete snapshot of that capture."""
         self.settled()
         count = self.count
         try:
             self.verify_sums()
+            return
         except (Failure, ProcessLookupError):
-            if alive(self.pid):
+            if alive(self.pid) or "--leave-running" in options:
                 raise
-            self.saved_count = count  # by that capture, or an older state comes back
-            self.restore()
-            self.verify_sums()
+        self.saved_count = count  # an older snapshot has a lower count
+        self.restore()
+        self.verify_sums()
 
     # Helpers at work
 

@@ -85,8 +85,8 @@ class Track:
         check(done.code == "injected" and f"fault point {point}" in done.message,
                f"expected the message to name {point}: {done}")
 
-    def expect_unhurt(self, before):
-        """After a capture that went wrong: the source runs on, or it was saved completely."""
+    def expect_unhurt(self, before, options=()):
+        """After a capture with these options that went wrong: the source runs on, or it was saved completely."""
         setup, source = self.setup, self.source
         setup.expect_quiet([source])
         added = [name for name in setup.snapshots() if name not in before]
@@ -95,6 +95,7 @@ class Track:
         if source.alive():
             source.expect_undisturbed()
         else:
+            check("--leave-running" not in options, "expected the source to be left running")
             check(added, "expected a snapshot, as the source has ended")
             source.restore(added[-1])
             source.answer()

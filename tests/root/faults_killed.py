@@ -87,14 +87,8 @@ class KilledTrack(Track):
             self.expect_end_of_all(done)
             return
         if victim == "criu" and done.status != 0:
-            # It can't take its own mappings out of the processes again, and a thread that it was
-            # just looking into is lost: the one case in which a source can end.
-            source.carries_mappings = False
-            setup.expect_quiet([source])
-            if not source.alive():
-                self.expect_end_of_all(done)
-                return
-        self.expect_unhurt([])
+            source.carries_mappings = False  # it can't take its own out of the processes again
+        self.expect_unhurt([], options)
         self.expect_capture_works()
         self.forget_snapshots()
 
@@ -112,7 +106,7 @@ class KilledTrack(Track):
                 kill(pid, signal.SIGKILL)
             done = running.wait()
             check(done.status == 0 or done.code == "criu-died", f"expected criu-died: {done}")
-            self.expect_unhurt([])
+            self.expect_unhurt([], ["--leave-running"])
             self.forget_snapshots()
         self.expect_capture_works()
         self.forget_snapshots()
@@ -131,7 +125,7 @@ class KilledTrack(Track):
             time.sleep(0.001)
         done = running.wait()
         check(done.code == "frozen-too-long", f"expected it to be given up: {done}")
-        self.expect_unhurt([])
+        self.expect_unhurt([], ["--leave-running"])
         self.expect_capture_works()
         self.forget_snapshots()
 

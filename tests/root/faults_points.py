@@ -49,7 +49,7 @@ class CaptureTrack(Track):
         done = setup.call("checkpoint", *source.selection, *options,
                           fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
-        self.expect_unhurt(before)
+        self.expect_unhurt(before, options)
         self.expect_capture_works()
         self.forget_snapshots()
 
