@@ -1,7 +1,7 @@
 # Python suites run by this: tests/harness/__init__.py. They can run side by side; meson starts those
 # with a priority, which take long, first.
 harness = [meson.current_source_dir() / 'harness', '--build', meson.project_build_root()]
-harness_program = [meson.current_source_dir() / 'harness', '--program']
+harness_program = harness + ['--program']
 # For suites that start the same commands thousands of times. With ASan, a third of the time of a short
 # command goes into the search for leaks, which all other suites do.
 without_leak_checks = {'SKIP_LEAK_CHECKS': '1'}

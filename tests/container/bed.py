@@ -27,6 +27,8 @@ import net
 from images import Unavailable
 from machine import Failure
 
+from harness import diagnostics
+
 MAPPING = threading.Lock()
 
 __all__ = ["Bed", "Containerd", "Container", "Failure", "Unavailable", "compare", "net"]
@@ -102,6 +104,7 @@ class Bed:
             fcntl.flock(self.owner, fcntl.LOCK_EX)
         finally:
             os.close(turn)
+        diagnostics.watch(self.directory)
         self.stack = contextlib.ExitStack()
         self.count = 0
         try:

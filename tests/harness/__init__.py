@@ -11,6 +11,7 @@
   namespaces   mounts and networks that the machine does not see
   report       what meson reads (TAP)
   plugin, tap  options and fixtures of pytest, and its report for meson
+  diagnostics  saves stacks and logs of a failure, by the program collector.py
   keeper       ends everything that a suite has started, even if the suite was killed
 
 `python3 tests/harness SUITE.py` runs a suite as meson does, and `pytest tests/cli/test-cluster.py`

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """usage: python3 tests/harness SUITE.py [--build DIR] [-k WORDS] [OPTION OF pytest...]
-       python3 tests/harness --program SUITE.py [ITS OPTION...]
+       python3 tests/harness [--build DIR] --program SUITE.py [ITS OPTION...]
 
 Runs one suite below a keeper (keeper.py) and prints TAP. With --program the suite runs its tests
 itself, by harness/report.py. If SKIP_LEAK_CHECKS is set, AddressSanitizer looks for no leaks.
@@ -11,9 +11,14 @@ import pathlib
 import runpy
 import sys
 
-import keeper  # beside this file: the package needs pytest, which is imported in the suite's process
-
+sys.dont_write_bytecode = True  # the source may belong to somebody else
 TESTS = pathlib.Path(__file__).resolve().parents[1]
+sys.path.append(str(TESTS))
+
+import keeper  # noqa: E402 (beside this file)
+
+from harness import diagnostics, programs  # noqa: E402
+
 DISTRIBUTION = "/usr/bin/python3"
 
 
@@ -27,9 +32,8 @@ def find_pytest():
 
 
 def run_program():
-    del sys.argv[:2]
+    del sys.argv[:sys.argv.index("--program") + 1]
     sys.path[0] = str(pathlib.Path(sys.argv[0]).resolve().parent)
-    sys.path.append(str(TESTS))
     runpy.run_path(sys.argv[0], run_name="__main__")
 
 
@@ -40,15 +44,20 @@ def run_suite():
                             *sys.argv[1:]]))
 
 
+def create_diagnostics():
+    words = sys.argv[1:]
+    build = words[words.index("--build") + 1] if "--build" in words[:-1] else programs.build
+    return diagnostics.Diagnostics(build, next((word for word in words if word.endswith(".py")), "suite"))
+
+
 def skip_leak_checks():
     options = os.environ.get("ASAN_OPTIONS")
     os.environ["ASAN_OPTIONS"] = f"{options}:detect_leaks=0" if options else "detect_leaks=0"
 
 
 if __name__ == "__main__":
-    sys.dont_write_bytecode = True  # the source may belong to somebody else
     find_pytest()
     if os.environ.get("SKIP_LEAK_CHECKS"):
         skip_leak_checks()
-    suite = run_program if sys.argv[1:2] == ["--program"] else run_suite
-    sys.exit(keeper.run_below_keeper(suite))
+    suite = run_program if "--program" in sys.argv[1:4] else run_suite
+    sys.exit(keeper.run_below_keeper(suite, create_diagnostics))

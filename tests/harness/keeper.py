@@ -12,6 +12,8 @@ process that sees a mount whose line in /proc/PID/mountinfo is long, so what one
 be seen by others. Process ids are given out again within minutes on a busy machine: a suite could kill
 somebody else's process by an old id, and could not restore a process whose id has been taken. The same
 is true of the numbers of terminals.
+
+Before the keeper passes SIGTERM on to a suite, it saves stacks and logs (diagnostics.py).
 """
 import contextlib
 import ctypes
@@ -23,11 +25,13 @@ import time
 
 from namespaces import MOUNT, PROCESS, mount_proc, mount_terminals, unshare  # beside this file, too
 
+from harness.diagnostics import begin
+
 SET_CHILD_SUBREAPER = 36
 GRACE = 10  # seconds that a suite has for its own cleanup after it was interrupted
 
 
-def run_below_keeper(suite):
+def run_below_keeper(suite, create_diagnostics):
     """Returns the exit status of suite(), which runs in a process of its own."""
     isolated = False
     with contextlib.suppress(PermissionError):  # users, and root in some containers
@@ -37,7 +41,7 @@ def run_below_keeper(suite):
     keeper = os.fork()
     if keeper == 0:
         os.close(launcher)
-        os._exit(keep(suite, alive, isolated))
+        os._exit(keep(suite, alive, isolated, create_diagnostics()))
     os.close(alive)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: os.kill(keeper, number))
@@ -45,7 +49,7 @@ def run_below_keeper(suite):
     return os.waitstatus_to_exitcode(status)
 
 
-def keep(suite, launcher, isolated):
+def keep(suite, launcher, isolated, diagnostics):
     os.setsid()
     if isolated:
         unshare(MOUNT)
@@ -58,6 +62,7 @@ def keep(suite, launcher, isolated):
         os.close(launcher)
         signal.signal(signal.SIGTERM, interrupt)
         signal.signal(signal.SIGHUP, interrupt)
+        begin(diagnostics)
         sys.exit(suite())  # as any program ends, with its finalizers
     # A handler that writes to a pipe wakes select() for ended children and for signals alike.
     reader, writer = os.pipe()
@@ -67,7 +72,7 @@ def keep(suite, launcher, isolated):
     interruptions = []
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: interruptions.append(number))
-    status = wait_for(child, reader, launcher, interruptions)
+    status = wait_for(child, reader, launcher, interruptions, diagnostics)
     end_descendants()
     return status
 
@@ -78,7 +83,7 @@ def interrupt(number, _):
     raise KeyboardInterrupt
 
 
-def wait_for(child, reader, launcher, interruptions):
+def wait_for(child, reader, launcher, interruptions, diagnostics):
     """Reaps all that ends, as init does: a zombie would keep the process id that a restore needs."""
     watched, end = [reader, launcher], None
     while True:
@@ -87,13 +92,15 @@ def wait_for(child, reader, launcher, interruptions):
             watched.remove(launcher)
             interruptions.append(signal.SIGTERM)
         if interruptions:
+            if end is None and signal.SIGTERM in interruptions:
+                diagnostics.save_at_time_limit()
             os.kill(child, interruptions.pop())
             end = end or time.monotonic() + GRACE
         if reader in ready:
             os.read(reader, 4096)
         elif end and time.monotonic() >= end:
             os.kill(child, signal.SIGKILL)
-            end = None
+            end = time.monotonic() + GRACE
         status = reap().get(child)
         if status is not None:
             return status if status >= 0 else 128 - status

@@ -1,2 +1,2 @@
 test('harness', python, args: [harness, files('test-harness.py')], protocol: 'tap', suite: 'lint',
-  timeout: 120)
+  timeout: 300)

@@ -8,7 +8,7 @@ import tempfile
 
 import pytest
 
-from harness import programs, run
+from harness import diagnostics, programs, run
 from harness.namespaces import NETWORK, unshare
 from harness.tap import Tap
 
@@ -28,10 +28,19 @@ def pytest_addoption(parser):
 @pytest.hookimpl(trylast=True)  # after the reporter that --tap replaces
 def pytest_configure(config):
     programs.build = config.getoption("--build").resolve()
+    diagnostics.begin()
     if config.getoption("--tap"):
         config.pluginmanager.unregister(config.pluginmanager.getplugin("terminalreporter"))
         config.option.tbstyle = "short"
         config.pluginmanager.register(Tap())
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(call):
+    """After each phase of a test, and so before its fixtures clean up."""
+    report = (yield).get_result()
+    if report.failed and hasattr(report.longrepr, "addsection"):
+        report.longrepr.addsection("diagnostics", diagnostics.describe(call.excinfo.value))
 
 
 @pytest.fixture(scope="module")

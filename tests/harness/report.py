@@ -4,6 +4,7 @@ import threading
 import time
 import traceback
 
+from harness import diagnostics
 from harness.checks import Failure, Skip
 
 
@@ -42,9 +43,9 @@ class Report:
         except Skip as reason:
             skipped = str(reason) or "no reason given"
         except Failure as failure:
-            problem = str(failure) or "failed"
-        except Exception:  # a test that breaks has not passed, and the others go on
-            problem = traceback.format_exc()
+            problem = f"{str(failure) or 'failed'}\n{diagnostics.describe(failure)}"
+        except Exception as error:  # a test that breaks has not passed, and the others go on
+            problem = traceback.format_exc() + diagnostics.describe(error)
         self.result(title, time.monotonic() - begin, problem, skipped)
         return not problem
 

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The harness reports what happened, and leaves no process behind."""
 import os
+import pathlib
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -20,10 +22,11 @@ HARNESS = SOURCE / "tests/harness"
 @pytest.fixture(name="start")
 def starter(folder):
     """Starts the harness with a suite of the given text."""
-    def start(text, *options):
+    def start(text, *options, before=()):
         suite = folder / "suite.py"
         suite.write_text(text)
-        return subprocess.Popen([sys.executable, HARNESS, suite, *options], text=True, cwd=folder,
+        return subprocess.Popen([sys.executable, HARNESS, "--build", folder / "build", *before, suite, *options],
+                                text=True, cwd=folder,
                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                 stderr=subprocess.STDOUT, start_new_session=True)
     return start
@@ -135,6 +138,110 @@ def test_ends_a_suite_that_ignores_interruptions(start, folder):
     os.kill(started.pid, signal.SIGTERM)
     started.communicate(timeout=60)
     equal(processes_using(folder), [])
+
+
+HANGS = '''
+import pathlib, shutil, subprocess, sys, tempfile, time
+from harness import Failure, Report, read, wait_until
+
+def fail():
+    raise Failure("wrong")
+
+def time_out():
+    subprocess.run(["sleep", "2000"], timeout=0.1)
+
+def hang():
+    pathlib.Path("hangs").touch()
+    time.sleep(1000)
+
+def test_cleans_up():
+    kept = pathlib.Path(tempfile.mkdtemp())
+    (kept / "restore.log").write_text("of a folder")
+    with tempfile.TemporaryFile() as output:
+        output.write(b"of a process")
+        output.flush()
+        ours = subprocess.Popen(["build/src/ours", "1000"], stdout=output)
+    subprocess.run(["sh", "-c", "setsid sleep 3000 &"], stdin=subprocess.DEVNULL)
+    try:
+        wait_until(lambda: all(any(f"sleep\\0{seconds}" in read(path).replace("ours", "sleep")
+                                   and "nanosleep" in read(path.with_name("wchan"))
+                                   for path in pathlib.Path("/proc").glob("[0-9]*/cmdline"))
+                               for seconds in (1000, 3000)), "both to sleep")
+        HOW()
+    finally:
+        ours.kill()
+        shutil.rmtree(kept)
+
+if __name__ == "__main__":
+    report = Report(1)
+    report.run("cleans up", test_cleans_up)
+    sys.exit(report.end())
+'''
+
+
+@pytest.fixture(name="failures")
+def build_with_a_program(folder):
+    (folder / "build/src").mkdir(parents=True)
+    shutil.copy(shutil.which("sleep"), folder / "build/src/ours")
+    return folder / "build/meson-logs/failures"
+
+
+def expect_diagnostics(output, failures):
+    """Returns the text about the processes."""
+    saved = pathlib.Path(re.search(r"stacks and logs: (\S+)", output)[1])
+    equal(list(failures.iterdir()), [saved])
+    processes = read(saved / "processes.txt")
+    contains(processes, "build/src/ours 1000", "sleep 3000", "State S (sleeping)", "nanosleep", "syscall: ")
+    if os.geteuid() == 0:
+        contains(processes, "kernel stack:\n      [<0>] ")
+    logs = [read(path) for path in (saved / "logs").rglob("*")]
+    equal(("of a folder" in logs, "of a process" in logs), (True, True), "logs")
+    if os.geteuid() == 0 and shutil.which("gdb"):
+        equal([("nanosleep" in read(path), path.stem.rpartition("-")[2]) for path in saved.glob("stack-*")],
+              [(True, "ours")], "user stacks")
+    return processes
+
+
+@pytest.mark.parametrize("before", [(), ("--program",)], ids=["pytest", "program"])
+def test_a_failure_leaves_stacks_and_logs(start, failures, before):
+    status, output = outcome(start(HANGS.replace("HOW", "fail"), before=before))
+    equal(status, 1, output)
+    expect_diagnostics(output, failures)
+
+
+def test_a_command_is_seen_before_its_time_limit_ends_it(start, failures):
+    contains(expect_diagnostics(outcome(start(HANGS.replace("HOW", "time_out")))[1], failures), "sleep 2000")
+
+
+def test_a_suite_at_its_time_limit_leaves_stacks_and_logs(start, folder, failures):
+    # Meson sends SIGTERM, and SIGKILL soon afterwards.
+    started = start(HANGS.replace("HOW", "hang"))
+    wait_until((folder / "hangs").exists, "the test to hang")
+    for number in (signal.SIGTERM, signal.SIGKILL):
+        os.killpg(started.pid, number)
+    expect_diagnostics(outcome(started)[1], failures)
+
+
+EXPECTS = '''
+import subprocess, pytest
+
+def test_expects():
+    with pytest.raises(subprocess.TimeoutExpired):
+        subprocess.run(["sleep", "1000"], timeout=0.01)
+'''
+
+
+def test_tests_that_pass_leave_no_diagnostics(start, failures):
+    equal(outcome(start(RESULTS, "-k", "good or skipped"))[0], 0)
+    equal(failures.exists(), False, "a folder")
+    equal(outcome(start(EXPECTS)), (0, "1..1\nok 1 - expects\n"))
+    equal(list(failures.iterdir()), [])
+
+
+def test_only_the_first_failures_leave_diagnostics(start, failures):
+    _, output = outcome(start("".join(f"def test_{number}(): assert False\n" for number in range(6))))
+    equal(len(list(failures.iterdir())), 5)
+    contains(output, "no stacks and logs: only the first 5 failures")
 
 
 MOUNTS = '''

@@ -17,6 +17,7 @@ At the end all snapshots are verified and restored once more, and nothing may be
 follow from the seed alone: HISTORY_SEEDS=7 plays one again, 1-12 some, and HISTORY_ROUNDS=500 makes
 more of it."""
 import collections
+import contextlib
 import ctypes
 import json
 import os
@@ -200,10 +201,9 @@ class History:
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                               text=True, env=environment) as process:
             if moment:
-                try:
+                with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(moment[1])
-                except subprocess.TimeoutExpired:
-                    process.send_signal(moment[0])
+                process.send_signal(moment[0])  # unless it has ended
             try:
                 output, errors = process.communicate(timeout=COMMAND_TIMEOUT)
             except subprocess.TimeoutExpired:
