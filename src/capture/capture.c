@@ -24,6 +24,7 @@
 #include "records/logs.h"
 #include "snapshot/working-directory.h"
 #include "state/remap.h"
+#include "state/socket-options.h"
 #include "store/store.h"
 #include "store/tree.h"
 #include "workload/watchdog.h"
@@ -301,16 +302,6 @@ static int resume_source(struct capture *capture, struct criu_session *session, 
     return r < 0 ? r : fault_point("capture-continued", error);
 }
 
-/* Waits until device memory is in the snapshot. */
-static int finish_device_memory(struct capture *capture, struct error *error)
-{
-    int r = capture_device_memory_finish(capture, error);
-
-    if (!capture->request->leave_running) /* for the manifest */
-        capture->frozen_seconds = clock_seconds_since(capture->frozen_at);
-    return r;
-}
-
 /* Returns the device memory of a source that continues, and all of its processes run again.
  * `resume_result`: the result of resume_source(), whose error is kept. */
 static int return_device_memory(struct capture *capture, int resume_result,
@@ -338,7 +329,7 @@ static int return_device_memory(struct capture *capture, int resume_result,
 
 /* Completes the snapshot, also if its source did not continue: then it is the only way to get the
  * processes back. */
-static int complete_snapshot(struct capture *capture, int resume_result, struct error *error)
+static int complete_snapshot(struct capture *capture, bool may_rehearse, struct error *error)
 {
     int r = seal_snapshot(capture, error);
 
@@ -348,9 +339,12 @@ static int complete_snapshot(struct capture *capture, int resume_result, struct 
         r = publish_snapshot(capture, error);
     interrupt_set_limit(NULL, NULL);
     /* A snapshot that fails its rehearsal is deleted. */
-    if (r == 0 && resume_result == 0 && capture->request->rehearse)
+    if (r == 0 && may_rehearse && capture->request->rehearse)
         r = capture_rehearse(capture, error);
-    return r < 0 ? r : capture_group_commit(capture, error);
+    if (r == 0)
+        r = capture_group_commit(capture, error);
+    capture->complete = r == 0;
+    return r;
 }
 
 /* Lets CRIU kill the tree. */
@@ -378,6 +372,67 @@ static int end_source(struct capture *capture, struct criu_session *session, str
     leaf_done(&capture->watchdog);
     r = commit_end_of_source(capture, session, error);
     return r < 0 ? r : kill_source(session, error);
+}
+
+/* Waits for the end of CRIU; only then is the error of the NVIDIA driver known. `ending`: what the
+ * source should have done. */
+static int close_session(struct capture *capture, struct criu_session *session, int result,
+                         const char *ending, struct error *error)
+{
+    int r;
+
+    interrupt_set_limit(NULL, NULL);
+    criu_session_free(session);
+    r = capture_gpus_finish(&capture->gpus, result, error);
+    if (r < 0 && capture->complete)
+        return error_wrap(error, r, "The snapshot is complete, but its source did not %s", ending);
+    return r;
+}
+
+/* The source continues as soon as it is saved, before the snapshot is complete. */
+static int finish_and_continue(struct capture *capture, struct criu_session *session,
+                               struct error *error)
+{
+    CLEANUP(error_done) struct error resume_error = ERROR_INIT;
+    int resumed = resume_source(capture, session, &resume_error);
+    int r = capture_device_memory_await_read(capture, error);
+
+    if (r == 0) {
+        resumed = return_device_memory(capture, resumed, &resume_error);
+        r = capture_device_memory_finish(capture, error);
+    }
+    if (r == 0)
+        r = complete_snapshot(capture, resumed == 0, error);
+    if (r == 0 && resumed < 0) {
+        error_move(error, &resume_error);
+        r = resumed;
+    }
+    r = close_session(capture, session, r, "continue", error);
+    if (r < 0)
+        return r;
+    r = fault_point("capture-resumed", error);
+    phases_end(&capture->phases);
+    return r;
+}
+
+/* The source stays frozen until the snapshot is complete, so that it can continue after a
+ * failure. */
+static int finish_and_end(struct capture *capture, struct criu_session *session,
+                          struct error *error)
+{
+    int r = capture_device_memory_finish(capture, error);
+
+    capture->frozen_seconds = clock_seconds_since(capture->frozen_at); /* for the manifest */
+    if (r == 0)
+        r = complete_snapshot(capture, true, error);
+    if (r == 0)
+        r = end_source(capture, session, error);
+    r = close_session(capture, session, r, "end", error);
+    if (r < 0)
+        return r;
+    r = capture_source_wait_for_end(&capture->source, error);
+    phases_end(&capture->phases);
+    return r;
 }
 
 /* Starts a process that computes checksums while CRIU writes its images. Checksums of large images
@@ -440,29 +495,20 @@ static int start_plugin(struct capture *capture, int *ret_plugin, struct error *
  * continue: CRIU undoes its changes when the session is closed. */
 static int capture_steps(struct capture *capture, struct error *error)
 {
-    const bool continues = capture->request->leave_running;
-    CLEANUP(error_done) struct error resume_error = ERROR_INIT;
     CLEANUP(close_fd) int plugin = -1;
     struct criu_session *session = NULL;
-    int r, resume_result = 0;
-    bool complete;
+    int r = capture_group_join(capture, error);
 
-    r = capture_group_join(capture, error);
-    if (r < 0)
-        return r;
-    r = inspect_source(capture, error);
-    if (r < 0)
-        return r;
-    r = check_source(capture, error);
-    if (r < 0)
-        return r;
-    r = capture_stage(capture, error);
-    if (r < 0)
-        return r;
-    r = lock_gpus(capture, error);
-    if (r < 0)
-        return r;
-    r = start_plugin(capture, &plugin, error);
+    if (r == 0)
+        r = inspect_source(capture, error);
+    if (r == 0)
+        r = check_source(capture, error);
+    if (r == 0)
+        r = capture_stage(capture, error);
+    if (r == 0)
+        r = lock_gpus(capture, error);
+    if (r == 0)
+        r = start_plugin(capture, &plugin, error);
     if (r < 0)
         return r;
 
@@ -470,40 +516,10 @@ static int capture_steps(struct capture *capture, struct error *error)
     close_fd(&plugin);
     if (r == 0)
         r = save_tree(capture, session, error);
-    /* A source that continues does so as soon as it is saved, before the snapshot is complete. */
-    if (r == 0 && continues)
-        resume_result = resume_source(capture, session, &resume_error);
-    if (r == 0 && continues)
-        r = capture_device_memory_await_read(capture, error);
-    if (r == 0 && continues)
-        resume_result = return_device_memory(capture, resume_result, &resume_error);
-    if (r == 0)
-        r = finish_device_memory(capture, error);
-    if (r == 0)
-        r = complete_snapshot(capture, resume_result, error);
-    interrupt_set_limit(NULL, NULL);
-    complete = r == 0;
-    /* A source that ends has stayed frozen until here, so that it can still continue after a
-     * failure. */
-    if (complete && !continues)
-        r = end_source(capture, session, error);
-    if (complete && resume_result < 0) {
-        error_move(error, &resume_error);
-        r = resume_result;
-    }
-    /* waits for the end of CRIU; only then is the error of the NVIDIA driver known */
-    criu_session_free(session);
-    r = capture_gpus_finish(&capture->gpus, r, error);
-    if (r < 0 && complete)
-        return error_wrap(error, r, "The snapshot is complete, but its source did not %s",
-                          continues ? "continue" : "end");
     if (r < 0)
-        return r;
-
-    r = continues ? fault_point("capture-resumed", error)
-                  : capture_source_wait_for_end(&capture->source, error);
-    phases_end(&capture->phases);
-    return r;
+        return close_session(capture, session, r, "continue", error);
+    return capture->request->leave_running ? finish_and_continue(capture, session, error)
+                                           : finish_and_end(capture, session, error);
 }
 
 /* Corrects the record of a workload after a failure. If the workload was killed, the snapshot is
@@ -552,10 +568,8 @@ static void capture_done(struct capture *capture)
     capture_device_memory_done(&capture->device_memory);
     remap_remove_links(extra_state->remaps);
     json_decref(extra_state->remaps);
-    json_decref(extra_state->attributes);
-    json_decref(extra_state->sockets);
-    json_decref(extra_state->files);
-    json_decref(extra_state->written);
+    json_decref(extra_state->members);
+    socket_reading_free(extra_state->sockets);
     free(extra_state->firewall);
     json_decref(extra_state->rootfs);
     json_decref(extra_state->tmpfs);

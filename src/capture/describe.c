@@ -172,13 +172,9 @@ json_t *capture_describe(const struct capture *capture)
         "workload", describe_captured_workload(capture), "criu", "version", criu, "phases",
         capture->phases.list, "seconds", phases_seconds(&capture->phases));
 
-    set_unless_empty(manifest, "names", capture->source.connections.names);
     set_unless_empty(manifest, "environment_names", capture->environment_names);
     set_unless_empty(manifest, "remaps", capture->extra_state.remaps);
-    set_unless_empty(manifest, "opened", capture->extra_state.files);
-    set_unless_empty(manifest, "written", capture->extra_state.written);
-    set_unless_empty(manifest, "attributes", capture->extra_state.attributes);
-    set_unless_empty(manifest, "socket_options", capture->extra_state.sockets);
+    (void)json_object_update(manifest, capture->extra_state.members);
     if (capture->source.container)
         (void)json_object_set_new(manifest, "container", capture_container_describe(capture));
     if (capture->group.record)

@@ -214,14 +214,12 @@ static int walk_descriptors(struct descriptor_walk *walk, struct error *error)
 
 int capture_read_descriptors(struct capture *capture, struct error *error)
 {
-    CLEANUP(free_socket_reading) struct socket_reading *sockets = socket_reading_new();
+    struct socket_reading *sockets = capture->extra_state.sockets = socket_reading_new();
     struct descriptor_walk walk = {
         .capture = capture, .process = -1, .sockets = sockets, .fifos = BUFFER_INIT(PATHS_MAXIMUM)};
     int r = walk_descriptors(&walk, error);
 
     close_fd(&walk.process);
     buffer_done(&walk.fifos);
-    if (r == 0)
-        capture->extra_state.sockets = socket_reading_list(sockets);
     return r;
 }

@@ -73,18 +73,6 @@ static unsigned tree_personality(const struct capture_source *source)
     return attributes_personality(pids, count);
 }
 
-static void read_attributes(struct capture *capture)
-{
-    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
-
-    capture->extra_state.personality = tree_personality(&capture->source);
-    capture->extra_state.attributes = json_array();
-    (void)mount_table_read(getpid(), &mounts, NULL);
-    for (size_t i = 0; i < capture->source.tree.count; i++)
-        attributes_read(&mounts, capture->source.tree.processes[i].pid,
-                        capture->extra_state.attributes);
-}
-
 static int check_fatal_signal(const struct capture *capture, struct error *error)
 {
     const struct process *main = capture_source_main(&capture->source);
@@ -186,7 +174,7 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
         r = criu_images_fix_sessions(capture->snapshot.images, false, error);
     if (r < 0)
         return r;
-    read_attributes(capture);
+    capture->extra_state.personality = tree_personality(&capture->source);
     report_losses(capture);
     r = capture_read_descriptors(capture, error);
     if (r < 0)

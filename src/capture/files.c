@@ -18,7 +18,7 @@
 #include "proc/restricted-files.h"
 #include "state/file-identity.h"
 #include "state/kept-files.h"
-#include "state/written-files.h"
+#include "state/kinds.h"
 #include "workload/supervisor.h"
 
 /* Returns whether a file is saved in another way, with the tree's own /dev/shm or with the
@@ -113,8 +113,8 @@ static int check_container_rights(const struct capture_snapshot *snapshot,
                  : criu_images_check_deleted(snapshot->images, snapshot->stored, threads, error);
 }
 
-static void read_file_identities(struct capture *capture, int root, const struct criu_file *files,
-                                 size_t count)
+static void save_kinds_of_state(struct capture *capture, int root, const struct criu_file *files,
+                                size_t count)
 {
     CLEANUP(free_ptr) bool *mapped = allocate((count + 1) * sizeof *mapped);
     CLEANUP(free_ptr) bool *only_mapped = allocate((count + 1) * sizeof *only_mapped);
@@ -128,11 +128,13 @@ static void read_file_identities(struct capture *capture, int root, const struct
         .is_saved = is_saved,
         .context = capture,
     };
+    const struct state_source source = {.tree = &capture->source.tree,
+                                        .files = &request,
+                                        .sockets = capture->extra_state.sockets,
+                                        .names = capture->source.connections.names};
 
-    find_mapped_for_writing(&capture->source.tree, files, count, mapped, only_mapped);
-    capture->extra_state.files = file_identities_read(&request);
-    if (!capture->source.container)
-        capture->extra_state.written = written_files_read(&capture->source.tree, files, count);
+    find_mapped_for_writing(source.tree, files, count, mapped, only_mapped);
+    capture->extra_state.members = state_save(&source);
 }
 
 static int check_restricted_files(const struct capture_source *source, struct error *error)
@@ -214,7 +216,7 @@ int capture_save_files(struct capture *capture, struct error *error)
         r = capture_container_save(capture, files, request.count, error);
     }
     if (r == 0)
-        read_file_identities(capture, root, files, request.count);
+        save_kinds_of_state(capture, root, files, request.count);
     if (r == 0)
         r = kept_files_save(&request, error);
     criu_files_free(files, request.count);

@@ -17,17 +17,15 @@
 /* What is saved beside the processes, as described in the manifest. NULL means that there is
  * nothing. */
 struct capture_extra_state {
-    json_t *remaps;       /* state/remap.h */
-    json_t *attributes;   /* state/attributes.h */
-    json_t *sockets;      /* state/socket-options.h */
-    json_t *files;        /* state/file-identity.h */
-    json_t *written;      /* state/written-files.h */
-    json_t *rootfs;       /* summary of the changed files of a container */
-    json_t *tmpfs;        /* list of its tmpfs mounts */
-    char *firewall;       /* blocks the connections until a restore (proc/firewall.h) */
-    time_t date;          /* when the processes were saved */
-    unsigned personality; /* common personality(2) flags of the processes */
-    pid_t highest_id;     /* of their processes, threads, groups and sessions */
+    json_t *remaps;                 /* state/remap.h */
+    json_t *members;                /* of the manifest, for the kinds in state/kinds.h */
+    struct socket_reading *sockets; /* state/socket-options.h */
+    json_t *rootfs;                 /* summary of the changed files of a container */
+    json_t *tmpfs;                  /* list of its tmpfs mounts */
+    char *firewall;                 /* blocks the connections until a restore (proc/firewall.h) */
+    time_t date;                    /* when the processes were saved */
+    unsigned personality;           /* common personality(2) flags of the processes */
+    pid_t highest_id;               /* of their processes, threads, groups and sessions */
 };
 
 /*
@@ -57,6 +55,7 @@ struct capture {
     struct criu_installation criu;
     struct leaf watchdog;      /* until the source continues or ends (workload/watchdog.h) */
     json_t *environment_names; /* of the main process (capture/environment.h), or NULL */
+    bool complete;             /* the snapshot is published, and stays */
     bool expects_connections;  /* an earlier attempt failed because of a busy connection */
     /* when the tree was frozen, or when its device memory was blocked before (clock_now_usec()) */
     uint64_t frozen_at;

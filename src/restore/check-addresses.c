@@ -14,7 +14,7 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "proc/sockets.h"
-#include "restore/workload.h"
+#include "restore/tree.h"
 
 static const char *port_of_address(const char *address)
 {
@@ -55,7 +55,7 @@ static int compare_unix(const char *wanted, const struct socket_entry *entry, st
                      wanted);
 }
 
-static int check_listening_address(const struct workload_restore *restore, const json_t *name,
+static int check_listening_address(const struct tree_restore *restore, const json_t *name,
                                    const struct socket_table *table, struct error *error)
 {
     const char *tcp = json_string_value(json_object_get(name, "tcp"));
@@ -72,7 +72,7 @@ static int check_listening_address(const struct workload_restore *restore, const
     return r;
 }
 
-int workload_restore_check_addresses(const struct workload_restore *restore, struct error *error)
+int tree_restore_check_addresses(const struct tree_restore *restore, struct error *error)
 {
     const json_t *names = json_object_get(snapshot_manifest(restore->common.snapshot), "names");
     struct socket_table table = SOCKET_TABLE_INIT;

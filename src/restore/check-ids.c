@@ -9,7 +9,7 @@
 #include "basic/text.h"
 #include "proc/ending.h"
 #include "proc/process.h"
-#include "restore/workload.h"
+#include "restore/tree.h"
 
 /* Processes of a killed tree keep their ids until they have released their memory and their parents
  * have reaped them. Before Linux 6.9, the kernel reports that only to the parent. So this polls for
@@ -87,7 +87,7 @@ static int check_groups(const struct restore_plan *plan, uint64_t deadline, stru
     return 0;
 }
 
-int workload_restore_check_ids(const struct workload_restore *restore, struct error *error)
+int tree_restore_check_ids(const struct tree_restore *restore, struct error *error)
 {
     const struct restore_plan *plan = &restore->common.plan;
     uint64_t deadline = clock_now_usec() + (uint64_t)END_TIMEOUT_MSEC * 1000;

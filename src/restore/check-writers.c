@@ -23,7 +23,7 @@
 #include "proc/maps.h"
 #include "proc/process.h"
 #include "restore/steps.h"
-#include "restore/workload.h"
+#include "restore/tree.h"
 #include "state/remap.h"
 
 /* A machine can have a million open files. The copies are usually the newest processes, which are
@@ -224,9 +224,9 @@ static char *describe_writer(const char *state, pid_t pid)
     return text;
 }
 
-int restore_check_writers(const struct restore *restore,
-                          const struct restore_present_files *present, struct error *error)
+int restore_check_writers(const struct restore *restore, struct error *error)
 {
+    const struct restore_present_files *present = &restore->present;
     CLEANUP(written_files_done) struct written_files written = {0};
     CLEANUP(free_ptr) pid_t *pids = NULL;
     const struct written_file *shared = NULL;

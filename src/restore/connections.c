@@ -55,14 +55,14 @@ static int accept_resets_of_process(pid_t pid, struct error *error)
     return r;
 }
 
-int restore_accept_resets(const struct restore *restore, pid_t namespace_pid, struct error *error)
+int restore_accept_resets(const struct restore *restore, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     int r;
 
     if (!has_connections(restore->images))
         return 0;
-    r = process_tree_read(namespace_pid ? namespace_pid : restore->plan.root, &tree, error);
+    r = restore_read_tree(restore, &tree, error);
     for (size_t i = 0; r == 0 && i < tree.count; i++)
         r = accept_resets_of_process(tree.processes[i].pid, error);
     return r;

@@ -50,19 +50,17 @@ int restore_device_memory_start(struct restore *restore, struct error *error)
                                      &memory->load, error);
 }
 
-int restore_device_memory_find(struct restore *restore, pid_t namespace_pid, struct error *error)
+int restore_device_memory_find(struct restore *restore, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     struct restore_device_memory *memory = &restore->device_memory;
-    int r = memory->load ? process_tree_read(namespace_pid ? namespace_pid : restore->plan.root,
-                                             &tree, error)
-                         : 0;
+    int r = memory->load ? restore_read_tree(restore, &tree, error) : 0;
 
     for (size_t i = 0; r == 0 && i < memory->count; i++) {
         for (size_t k = 0; k < tree.count; k++) {
             const struct process *process = &tree.processes[k];
 
-            if ((namespace_pid ? process->inner_pid : process->pid) == memory->targets[i].inner)
+            if (restore_saved_pid(restore, process) == memory->targets[i].inner)
                 memory->pids[i] = process->pid;
         }
         if (memory->pids[i] == 0)

@@ -17,9 +17,8 @@ struct restore_device_memory {
 /* Starts to read. The device map must have been chosen. */
 int restore_device_memory_start(struct restore *restore, struct error *error);
 
-/* Finds the pids of the processes, which exist and are stopped. `namespace_pid` is as for
- * restore_complete_stopped_processes(). Error: "process-gone". */
-int restore_device_memory_find(struct restore *restore, pid_t namespace_pid, struct error *error);
+/* Finds the pids of the processes, which exist and are stopped. Error: "process-gone". */
+int restore_device_memory_find(struct restore *restore, struct error *error);
 
 /* Gives the memory to the processes. They run by now, but their calls to the GPU wait for this. */
 int restore_device_memory_return(struct restore *restore, struct error *error);

@@ -2,28 +2,32 @@
 #include "restore/files.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <linux/capability.h>
 
-#include "basic/child.h"
 #include "basic/cleanup.h"
-#include "basic/error-packet.h"
 #include "basic/fault.h"
-#include "basic/text.h"
-#include "copy/helper.h"
-#include "state/file-identity.h"
-#include "state/socket-links.h"
+#include "criu/images/sizes.h"
+#include "state/kinds.h"
 
-int restore_compare_files(const struct restore *restore, int root, bool append_output,
-                          struct error *error)
+int restore_compare_files(const struct restore *restore, struct error *error)
 {
-    const json_t *files = json_object_get(snapshot_manifest(restore->snapshot), "opened");
-    CLEANUP(free_ptr) char *note = NULL;
-    int r = file_identities_check(files, root, append_output, &note, error);
+    const struct state_files files = {.root = restore->present.root,
+                                      .append_output = restore->append_output,
+                                      .reporter = restore->options->reporter};
 
-    if (note)
-        reporter_note(restore->options->reporter, note);
-    return r;
+    return restore->any_files ? 0
+                              : state_check(snapshot_manifest(restore->snapshot), &files, error);
+}
+
+int restore_accept_sizes(const struct restore *restore, struct error *error)
+{
+    const struct criu_sizes_request request = {.images = restore->images,
+                                               .root = restore->present.root,
+                                               .is_present = restore->present.includes,
+                                               .context = restore->present.context,
+                                               .any_size = restore->any_files,
+                                               .append_output = restore->append_output};
+
+    return criu_images_accept_sizes(&request, error);
 }
 
 static int restore_archive(struct restore *restore, const char *name, int root,
@@ -49,71 +53,4 @@ int restore_missing_files(struct restore *restore, int root,
     r = restore_archive(restore, KEPT_FILES_ARCHIVE, root, options, false, error);
     return r < 0 ? r
                  : restore_archive(restore, KEPT_DIRECTORIES_ARCHIVE, root, options, true, error);
-}
-
-void restore_remove_files(const struct restore *restore, int root)
-{
-    kept_files_remove(&restore->kept, root);
-}
-
-struct link_job {
-    const json_t *names;
-    int root;
-    const struct credentials *creator;
-    struct error_packet *packet; /* shared with the parent */
-};
-
-static int link_as_user(void *context)
-{
-    const struct link_job *job = context;
-    struct error error = ERROR_INIT;
-    int r = credentials_assume(job->creator);
-
-    if (r < 0)
-        (void)error_set(&error, "system", r, "Can't take on the credentials of the target's user");
-    else
-        r = socket_links_make(job->names, job->root, &error);
-    error_pack(r, &error, job->packet);
-    return 0;
-}
-
-/* Links the sockets with the rights of the target's user, in a child process. The names come from
- * the manifest, which is untrusted, so the user must be able to create them without our rights. */
-static int link_in_child(struct link_job *job, struct error *error)
-{
-    int r;
-
-    job->packet = helper_memory(sizeof *job->packet);
-    r = job->packet ? child_run(CHILD_DIES_WITH_PARENT, link_as_user, job) : -ENOMEM;
-    r = r < 0 ? error_set(error, "system", r, "Can't link sockets")
-              : error_unpack(job->packet, error_packet_length(job->packet), error);
-    helper_memory_free(job->packet, sizeof *job->packet);
-    return r;
-}
-
-static bool has_links(const json_t *names)
-{
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        if (json_array_size(json_object_get(json_array_get(names, i), "also")) > 0)
-            return true;
-    }
-    return false;
-}
-
-int restore_link_sockets(const struct restore *restore, pid_t namespace_pid,
-                         const struct credentials *creator, struct error *error)
-{
-    const json_t *names = json_object_get(snapshot_manifest(restore->snapshot), "names");
-    CLEANUP(free_ptr)
-    char *path = namespace_pid ? text_format("/proc/%d/root", (int)namespace_pid) : text_copy("/");
-    CLEANUP(close_fd) int root = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    struct link_job job = {.names = names, .root = root, .creator = creator};
-
-    if (root < 0)
-        return error_set(error, "process-gone", errno, "Can't open the root directory");
-    if (!has_links(names))
-        return 0;
-    return !creator || credentials_have(creator, CAP_DAC_OVERRIDE)
-               ? socket_links_make(names, root, error)
-               : link_in_child(&job, error);
 }

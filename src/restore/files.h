@@ -5,19 +5,13 @@
 #include "restore/steps.h"
 
 /* Creates missing files below `root`, the "/" of the processes, before CRIU runs. Records them in
- * `restore->kept` for restore_remove_files(). */
+ * `restore->kept` for kept_files_remove(). */
 int restore_missing_files(struct restore *restore, int root,
                           const struct rootfs_apply_options *options, struct error *error);
 
-/* Removes the created files after a failure. */
-void restore_remove_files(const struct restore *restore, int root);
+/* Checks that the present files have not changed (state/kinds.h). Errors: "file-changed",
+ * "output-changed". */
+int restore_compare_files(const struct restore *restore, struct error *error);
 
-/* Restores the other names of unix sockets, once the processes exist and before they run.
- * `namespace_pid` is a process with their view of the file system; 0 means ours. */
-int restore_link_sockets(const struct restore *restore, pid_t namespace_pid,
-                         const struct credentials *creator, struct error *error);
-
-/* Checks that the files which the processes had open below `root` have not changed
- * (state/file-identity.h). "file-changed", "output-changed". */
-int restore_compare_files(const struct restore *restore, int root, bool append_output,
-                          struct error *error);
+/* Lets CRIU accept present files of another size, as far as the request allows it. */
+int restore_accept_sizes(const struct restore *restore, struct error *error);

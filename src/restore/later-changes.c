@@ -8,7 +8,7 @@
 #include "basic/clock.h"
 #include "basic/text.h"
 #include "records/workloads.h"
-#include "restore/workload.h"
+#include "restore/tree.h"
 
 /* Whether the workload had ended before `date`. False if its supervisor was killed, or the machine
  * went down: nothing has recorded the end then. */
@@ -23,7 +23,7 @@ static bool has_ended_before(const char *state, const char *name, const char *da
 
 /* Whether the workload of this name is the one in the snapshot, and has ended after the checkpoint
  * without another one. */
-static bool has_later_changes(const struct workload_restore *restore, const char *name)
+static bool has_later_changes(const struct tree_restore *restore, const char *name)
 {
     const char *state = restore->common.options->state;
     struct workload workload = WORKLOAD_INIT;
@@ -35,7 +35,7 @@ static bool has_later_changes(const struct workload_restore *restore, const char
     return later;
 }
 
-void workload_restore_report_later_changes(const struct workload_restore *restore)
+void tree_restore_report_later_changes(const struct tree_restore *restore)
 {
     const char *names[] = {restore->common.plan.name, restore->request->name};
 

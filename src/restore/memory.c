@@ -76,7 +76,7 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
     return memory_load(&load, &progress, error);
 }
 
-int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct error *error)
+int restore_load_memory(struct restore *restore, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     CLEANUP(free_ptr) struct memory_process *processes = NULL;
@@ -95,15 +95,15 @@ int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct err
     r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)
         return r;
-    r = process_tree_read(namespace_pid ? namespace_pid : restore->plan.root, &tree, error);
+    r = restore_read_tree(restore, &tree, error);
     if (r < 0)
         return r;
     processes = allocate((tree.count + 1) * sizeof *processes);
     for (size_t i = 0; i < tree.count; i++)
-        processes[load.count++] = (struct memory_process){
-            .pid = tree.processes[i].pid,
-            .inner = namespace_pid ? tree.processes[i].inner_pid : tree.processes[i].pid,
-            .start_time = tree.processes[i].start_time};
+        processes[load.count++] =
+            (struct memory_process){.pid = tree.processes[i].pid,
+                                    .inner = restore_saved_pid(restore, &tree.processes[i]),
+                                    .start_time = tree.processes[i].start_time};
     bulk_map_shards(bulk);
     load.bulk = bulk;
     load.processes = processes;

@@ -57,33 +57,22 @@ static int rehearse_workload(const struct capture_rehearsal *rehearsal,
         .options = *options,
         .pids = RESTORE_PIDS_NEW,
         .any_files = true, /* a source that continues changes them */
-        .rehearsal = true,
     };
-    struct supervisor supervisor = SUPERVISOR_INIT;
-    struct restore_result result = {0};
     int r = enter_rehearsal_namespaces(rehearsal, error);
 
-    if (r < 0)
-        return r;
-    r = restore_run(&request, &result, &supervisor, error);
-    supervisor_done(&supervisor); /* also kills the restored processes */
-    restore_result_done(&result);
-    return r;
+    return r < 0 ? r : restore_rehearse_tree(&request, error);
 }
 
 static int rehearse_container(const struct capture_rehearsal *rehearsal,
                               const struct restore_options *options, struct error *error)
 {
     CLEANUP(leaf_done) struct leaf container = LEAF_INIT;
-    struct container_restore_request request = {
-        .options = *options, .any_files = true, .rehearsal = true, .source = rehearsal->source};
-    struct container_restore_result result = {0};
+    struct container_restore_request request = {.options = *options, .any_files = true};
     int r = rehearsal_start_container(rehearsal->source, &container, &request.target, error);
 
     if (r < 0)
         return r;
-    r = container_restore_run(&request, &result, error);
-    container_restore_result_done(&result);
+    r = container_restore_rehearse(&request, rehearsal->source, error);
     (void)leaf_finish(&container);
     return r;
 }

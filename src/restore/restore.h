@@ -52,7 +52,6 @@ struct restore_request {
     bool own_network;
     bool any_files;     /* restore even if files that the processes had open have changed since */
     bool append_output; /* the same for output files, at whose end the processes continue */
-    bool rehearsal;     /* stop before the processes would run; supervisor_done() ends them */
 };
 
 struct restore_result {
@@ -69,5 +68,8 @@ struct restore_result {
  * "workload-exists", "pid-taken", "criu-…", "cuda-…", "file-changed" and others. */
 int restore_run(const struct restore_request *request, struct restore_result *ret_result,
                 struct supervisor *ret_supervisor, struct error *error);
+
+/* The same up to the moment before the processes would run (rehearsal.h). Then undoes it. */
+int restore_rehearse_tree(const struct restore_request *request, struct error *error);
 
 void restore_result_done(struct restore_result *result);

@@ -8,7 +8,7 @@
 #include "basic/installation.h"
 #include "basic/text.h"
 #include "criu/launch.h"
-#include "restore/workload.h"
+#include "restore/tree.h"
 
 /* Returns the descriptors that replace the external files, in the order of the plan. CRIU's request
  * has the keys in the same order. */
@@ -31,7 +31,7 @@ static int *open_replacements(const struct restore_plan *plan, const struct supe
 int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context,
                              struct supervisor_begun *ret_begun, struct error *error)
 {
-    const struct workload_restore *restore = context;
+    const struct tree_restore *restore = context;
     const struct restore *common = &restore->common;
     CLEANUP(close_fd) int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     CLEANUP(free_ptr) int *fds = open_replacements(&common->plan, stdio, null);

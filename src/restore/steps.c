@@ -22,10 +22,8 @@
 #include "proc/ending.h"
 #include "proc/tree.h"
 #include "records/logs.h"
-#include "restore/files.h"
-#include "state/attributes.h"
+#include "state/kinds.h"
 #include "state/remap.h"
-#include "state/socket-options.h"
 #include "store/store.h"
 #include "workload/watchdog.h"
 
@@ -230,17 +228,29 @@ static int finish_verification(struct restore *restore, struct error *error)
     return r < 0 ? r : snapshot_check_view(restore->snapshot, error);
 }
 
+int restore_read_tree(const struct restore *restore, struct process_tree *ret_tree,
+                      struct error *error)
+{
+    pid_t root = restore->namespace_pid ? restore->namespace_pid : restore->plan.root;
+
+    return process_tree_read(root, ret_tree, error);
+}
+
+pid_t restore_saved_pid(const struct restore *restore, const struct process *process)
+{
+    return restore->namespace_pid ? process->inner_pid : process->pid;
+}
+
 /* CRIU does not notice a process that is killed while it waits for Stasis, as by the OOM killer.
  * It would wait for that process for ever. */
-static int check_none_was_killed(const struct restore *restore, pid_t namespace_pid,
-                                 struct error *error)
+static int check_none_was_killed(const struct restore *restore, struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
-    int r = process_tree_read(namespace_pid ? namespace_pid : restore->plan.root, &tree, error);
+    int r = restore_read_tree(restore, &tree, error);
 
     for (size_t i = 0; r == 0 && i < tree.count; i++) {
         const struct process *process = &tree.processes[i];
-        int inner = namespace_pid ? process->inner_pid : process->pid;
+        int inner = restore_saved_pid(restore, process);
         CLEANUP(free_ptr) char *image = text_format("mm-%d.img", inner);
 
         /* A process that was saved as a zombie has no such image. */
@@ -251,10 +261,10 @@ static int check_none_was_killed(const struct restore *restore, pid_t namespace_
     return r;
 }
 
-int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_pid,
-                                       const struct credentials *creator, struct error *error)
+int restore_complete_stopped_processes(struct restore *restore, struct error *error)
 {
-    const json_t *manifest = snapshot_manifest(restore->snapshot);
+    const struct state_target target = {.inside = restore->namespace_pid,
+                                        .creator = restore->creator};
     int r;
 
     phases_next(&restore->phases, "checksums");
@@ -270,26 +280,20 @@ int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_
     /* Connections may accept resets once both ends exist. In a group, this takes the sockets of all
      * members, and earlier resets may still be on their way. They arrive and are dropped while the
      * memory is loaded, so a member accepts resets only after that. */
-    r = restore->group ? restore_group_wait(restore, error)
-                       : restore_accept_resets(restore, namespace_pid, error);
+    r = restore->group ? restore_group_wait(restore, error) : restore_accept_resets(restore, error);
     if (r == 0)
-        r = restore_load_memory(restore, namespace_pid, error);
+        r = restore_load_memory(restore, error);
     if (r == 0)
         r = restore_group_wait(restore, error); /* no member runs unless all have their memory */
     if (r == 0 && restore->group)
-        r = restore_accept_resets(restore, namespace_pid, error);
+        r = restore_accept_resets(restore, error);
     if (r < 0)
         return r;
-    r = attributes_apply(json_object_get(manifest, "attributes"), namespace_pid, error);
+    r = state_restore(snapshot_manifest(restore->snapshot), &target, error);
     if (r == 0)
-        r = socket_options_apply(json_object_get(manifest, "socket_options"), namespace_pid,
-                                 creator, error);
+        r = restore_device_memory_find(restore, error);
     if (r == 0)
-        r = restore_link_sockets(restore, namespace_pid, creator, error);
-    if (r == 0)
-        r = restore_device_memory_find(restore, namespace_pid, error);
-    if (r == 0)
-        r = check_none_was_killed(restore, namespace_pid, error);
+        r = check_none_was_killed(restore, error);
     phases_next(&restore->phases, restore->gpus.group.count ? "cuda" : "resume");
     return r;
 }
@@ -334,6 +338,7 @@ void restore_done(struct restore *restore)
     free(restore->gpus.plugins);
     free(restore->gpus.device_map);
     restore_plan_done(&restore->plan);
+    criu_names_free(restore->directories);
     kept_files_done(&restore->kept);
     snapshot_free(restore->snapshot);
     criu_installation_done(&restore->criu);

@@ -8,6 +8,7 @@
 #include "criu/session.h"
 #include "cuda/worker/group.h"
 #include "group/session.h"
+#include "proc/tree.h"
 #include "restore/device-memory.h"
 #include "restore/restore.h"
 #include "snapshot/read-ahead.h"
@@ -56,7 +57,41 @@ struct restore_gpus {
     int plugin;              /* socket for the plugin, or -1 */
 };
 
+/* Files that the processes will see and that exist already. */
+struct restore_present_files {
+    int root; /* "/" as the processes will see it */
+    /* Whether the file at `path` exists already. NULL: all do. */
+    bool (*includes)(const char *path, const void *context);
+    const void *context;
+};
+
+struct restore;
+
+/* What differs between the targets of a restore: tree.c and container/target.c, each also for a
+ * rehearsal. restore.c calls the functions in this order. */
+struct restore_target_ops {
+    bool is_container; /* it takes snapshots of containers, and no others */
+    /* Optional: checks that the target exists, before the snapshot is opened. */
+    int (*find)(struct restore *restore, struct error *error);
+    /* Checks that the snapshot fits, and sets `present`. Changes nothing. */
+    int (*check)(struct restore *restore, struct error *error);
+    /* Adapts the images to the target, and brings back the files that CRIU will open. */
+    int (*prepare)(struct restore *restore, struct error *error);
+    int (*start_criu)(struct restore *restore, struct criu_session **ret_session,
+                      struct error *error);
+    /* Called at each stop from `first_stop` to `last_stop`, with the pid that CRIU reports. */
+    int (*at_stop)(struct restore *restore, enum criu_stop stop, pid_t pid, struct error *error);
+    enum criu_stop first_stop, last_stop;
+    /* Lets the processes outlive the restore. NULL for a rehearsal, where they never run. */
+    int (*release)(struct restore *restore, struct error *error);
+    /* `keep` follows a release. Otherwise `undo` ends the processes and removes all changes. */
+    void (*keep)(struct restore *restore);
+    void (*undo)(struct restore *restore);
+};
+
+/* The first member of the structure of each target. */
 struct restore {
+    const struct restore_target_ops *ops;
     const struct restore_options *options;
     struct phases phases;
     struct snapshot *snapshot;
@@ -73,17 +108,32 @@ struct restore {
     /* open directory with a copy of CRIU's images in memory: CRIU reads what was checked here, even
      * if the store changes */
     int images;
-    int lock;               /* the same directory in the store, locked */
-    int logs;               /* open directory in memory where CRIU works and logs */
-    char *logs_path;        /* path of `logs`; NULL: not created yet */
-    pid_t helpers_after;    /* ids of CRIU and its helpers must be above this one */
-    struct kept_files kept; /* files that were created for the processes */
-    uint64_t oom_kills;     /* oom_kill_count() at the beginning */
+    int lock;            /* the same directory in the store, locked */
+    int logs;            /* open directory in memory where CRIU works and logs */
+    char *logs_path;     /* path of `logs`; NULL: not created yet */
+    pid_t helpers_after; /* ids of CRIU and its helpers must be above this one */
+    struct restore_present_files present;
+    bool any_files, append_output;     /* as in the request */
+    char **directories;                /* those that CRIU will leave behind (state/remap.h) */
+    pid_t namespace_pid;               /* a process in the pid namespace of the restored; 0: ours */
+    const struct credentials *creator; /* whose rights apply to their state; NULL: ours */
+    struct kept_files kept;            /* files that were created for the processes */
+    uint64_t oom_kills;                /* oom_kill_count() at the beginning */
 };
 
-#define RESTORE_INIT   \
-    ((struct restore){ \
-        .images = -1, .lock = -1, .logs = -1, .gpus = {.plugin = -1}, .watchdog = LEAF_INIT})
+#define RESTORE_INIT(an_ops, request)                            \
+    ((struct restore){.ops = (an_ops),                           \
+                      .options = &(request)->options,            \
+                      .any_files = (request)->any_files,         \
+                      .append_output = (request)->append_output, \
+                      .images = -1,                              \
+                      .lock = -1,                                \
+                      .logs = -1,                                \
+                      .gpus = {.plugin = -1},                    \
+                      .watchdog = LEAF_INIT})
+
+/* Takes all steps (restore.c). Afterwards the processes run, or nothing of them is left. */
+int restore_perform(struct restore *restore, struct error *error);
 
 /* Frees everything that the steps have not freed. */
 void restore_done(struct restore *restore);
@@ -104,19 +154,10 @@ int restore_group_wait(const struct restore *restore, struct error *error);
  * processor that the processes use (check-processor.c). */
 int restore_check_processor(const struct restore *restore, struct error *error);
 
-/* Files that the processes will see and that exist already. */
-struct restore_present_files {
-    int root; /* "/" as the processes will see it */
-    /* Whether the file at `path` exists already. NULL: all do. */
-    bool (*includes)(const char *path, const void *context);
-    const void *context;
-};
-
 /* Reports a file that another process has open for writing, as the restored processes will
  * (check-writers.c). It looks at the newest processes first, and stops after 100 ms. Errors:
  * "criu-protocol", "process-unreadable", "out-of-memory". */
-int restore_check_writers(const struct restore *restore,
-                          const struct restore_present_files *present, struct error *error);
+int restore_check_writers(const struct restore *restore, struct error *error);
 
 /* Checks that no other process has locked one of these files, if the processes had locked it, too
  * (check-locks.c). Waits a moment for its release. Errors: "file-locked", "snapshot-read",
@@ -184,23 +225,27 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
                               struct error *error);
 
 /* Copies the other memory that was saved beside CRIU's images into the processes, which all exist
- * and are stopped (memory.c). `namespace_pid` is as below. Errors: those of memory_load(). */
-int restore_load_memory(struct restore *restore, pid_t namespace_pid, struct error *error);
+ * and are stopped (memory.c). Errors: those of memory_load(). */
+int restore_load_memory(struct restore *restore, struct error *error);
 
 /* Removes unused address space from the images before CRIU starts; it is reserved later
  * (criu/images/reserve.h). */
 int restore_reserve_memory(struct restore *restore, struct error *error);
 
-/* Removes the filter that made restored TCP sockets drop RST packets while their peers did not
- * exist yet (proc/reset-filter.h; connections.c). `namespace_pid` is as below. Errors: "system" and
- * those of process_tree_read(). */
-int restore_accept_resets(const struct restore *restore, pid_t namespace_pid, struct error *error);
+/* Reads the restored processes. Errors: those of process_tree_read(). */
+int restore_read_tree(const struct restore *restore, struct process_tree *ret_tree,
+                      struct error *error);
 
-/* Completes the stopped processes before they run: checksums, memory, attributes, sockets. Process
- * ids are those of the pid namespace of the process `namespace_pid`; 0 means ours. `creator` is the
- * process whose rights apply; NULL: ours. */
-int restore_complete_stopped_processes(struct restore *restore, pid_t namespace_pid,
-                                       const struct credentials *creator, struct error *error);
+/* Returns the id that a restored process has in the snapshot. */
+pid_t restore_saved_pid(const struct restore *restore, const struct process *process);
+
+/* Removes the filter that made restored TCP sockets drop RST packets while their peers did not
+ * exist yet (proc/reset-filter.h; connections.c). Errors: "system" and
+ * those of process_tree_read(). */
+int restore_accept_resets(const struct restore *restore, struct error *error);
+
+/* Completes the stopped processes before they run: checksums, memory, extra state. */
+int restore_complete_stopped_processes(struct restore *restore, struct error *error);
 
 /* Call this after CRIU has ended with `result`. Returns `result`, or the error of the broker: CRIU
  * doesn't report why its plugin failed. After a success, gives the processes their device memory,

@@ -14,7 +14,9 @@
 #include "basic/file.h"
 #include "basic/text.h"
 #include "proc/cgroups.h"
+#include "proc/mounts.h"
 #include "state/enter.h"
+#include "state/kinds.h"
 
 /* Snapshots from before 24 December 2026 have "cpus" instead, which may be those of the source's
  * control group, and are ignored. */
@@ -199,7 +201,10 @@ static void read_thread_attributes(pid_t pid, pid_t tid, const struct usual_cpus
     json_decref(entry);
 }
 
-void attributes_read(const struct mount_table *mounts, pid_t pid, json_t *list)
+/* Reads the attributes of all threads of one process. Appends [{"tid", "chosen_cpus", "slack",
+ * "slice", "ioprio", "core", "session_nice"}] to `list`, with thread ids of the process's own pid
+ * namespace. `mounts` are those of this process, with the control groups. */
+static void attributes_read(const struct mount_table *mounts, pid_t pid, json_t *list)
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/task", (int)pid);
     CLEANUP(close_directory) DIR *tasks = opendir(path);
@@ -312,8 +317,11 @@ static int apply_attribute_list(void *context)
     return r;
 }
 
-int attributes_apply(const json_t *list, pid_t inside, struct error *error)
+/* Processors are only chosen if the restored process may use all of them. Error: "attributes". */
+static int restore_attributes(const json_t *list, const struct state_target *target,
+                              struct error *error)
 {
+    const pid_t inside = target->inside;
     int r;
 
     if (json_array_size(list) == 0)
@@ -321,3 +329,17 @@ int attributes_apply(const json_t *list, pid_t inside, struct error *error)
     r = run_inside_namespaces(inside, apply_attribute_list, (json_t *)(uintptr_t)list);
     return r < 0 ? error_set(error, "attributes", r, "Can't restore the attributes of threads") : 0;
 }
+
+static json_t *save_attributes(const struct state_source *source)
+{
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    json_t *list = json_array();
+
+    (void)mount_table_read(getpid(), &mounts, NULL);
+    for (size_t i = 0; i < source->tree->count; i++)
+        attributes_read(&mounts, source->tree->processes[i].pid, list);
+    return list;
+}
+
+const struct state_kind state_attributes = {
+    .name = "attributes", .save = save_attributes, .restore = restore_attributes};

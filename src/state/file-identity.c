@@ -14,6 +14,7 @@
 #include "copy/digest.h"
 #include "copy/hash.h"
 #include "state/kept-files.h"
+#include "state/kinds.h"
 #include "state/remap.h"
 
 enum { DIGEST_FILE_MAXIMUM = 4 << 20, PIECE = 64 << 10 };
@@ -221,3 +222,22 @@ int file_identities_check(const json_t *list, int root, bool append_output, char
         *ret_note = STEAL_PTR(note);
     return r;
 }
+
+static json_t *save_opened_files(const struct state_source *source)
+{
+    return file_identities_read(source->files);
+}
+
+static int check_opened_files(const json_t *list, const struct state_files *files,
+                              struct error *error)
+{
+    CLEANUP(free_ptr) char *note = NULL;
+    int r = file_identities_check(list, files->root, files->append_output, &note, error);
+
+    if (note)
+        reporter_note(files->reporter, note);
+    return r;
+}
+
+const struct state_kind state_opened_files = {
+    .name = "opened", .save = save_opened_files, .check = check_opened_files};

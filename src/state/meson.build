@@ -1,5 +1,5 @@
 state_lib = static_library('state',
-  'attributes.c', 'enter.c', 'file-identity.c', 'kept-files.c', 'kept-files-save.c', 'remap.c',
+  'attributes.c', 'enter.c', 'file-identity.c', 'kept-files.c', 'kept-files-save.c', 'kinds.c', 'remap.c',
   'shared-memory.c', 'shared-memory-index.c',
   'socket-groups.c', 'socket-links.c', 'socket-options.c',
   'written-files.c', 'xattrs.c',

@@ -3,15 +3,20 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "basic/child.h"
 #include "basic/cleanup.h"
+#include "basic/error-packet.h"
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
+#include "copy/helper.h"
+#include "state/kinds.h"
 
 /* Opens the directory of a name from the manifest, which is untrusted: symbolic links in it can't
  * lead out of `root`. */
@@ -78,3 +83,73 @@ int socket_links_make(const json_t *names, int root, struct error *error)
     }
     return 0;
 }
+
+struct link_job {
+    const json_t *names;
+    int root;
+    const struct credentials *creator;
+    struct error_packet *packet; /* shared with the parent */
+};
+
+static int link_as_user(void *context)
+{
+    const struct link_job *job = context;
+    struct error error = ERROR_INIT;
+    int r = credentials_assume(job->creator);
+
+    if (r < 0)
+        (void)error_set(&error, "system", r, "Can't take on the credentials of the target's user");
+    else
+        r = socket_links_make(job->names, job->root, &error);
+    error_pack(r, &error, job->packet);
+    return 0;
+}
+
+/* Links the sockets with the rights of the target's user, in a child process. The names come from
+ * the manifest, which is untrusted, so the user must be able to create them without our rights. */
+static int link_in_child(struct link_job *job, struct error *error)
+{
+    int r;
+
+    job->packet = helper_memory(sizeof *job->packet);
+    r = job->packet ? child_run(CHILD_DIES_WITH_PARENT, link_as_user, job) : -ENOMEM;
+    r = r < 0 ? error_set(error, "system", r, "Can't link sockets")
+              : error_unpack(job->packet, error_packet_length(job->packet), error);
+    helper_memory_free(job->packet, sizeof *job->packet);
+    return r;
+}
+
+static bool has_links(const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        if (json_array_size(json_object_get(json_array_get(names, i), "also")) > 0)
+            return true;
+    }
+    return false;
+}
+
+static int link_sockets(const json_t *names, const struct state_target *target, struct error *error)
+{
+    const struct credentials *creator = target->creator;
+    CLEANUP(free_ptr)
+    char *path =
+        target->inside ? text_format("/proc/%d/root", (int)target->inside) : text_copy("/");
+    CLEANUP(close_fd) int root = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    struct link_job job = {.names = names, .root = root, .creator = creator};
+
+    if (root < 0)
+        return error_set(error, "process-gone", errno, "Can't open the root directory");
+    if (!has_links(names))
+        return 0;
+    return !creator || credentials_have(creator, CAP_DAC_OVERRIDE)
+               ? socket_links_make(names, root, error)
+               : link_in_child(&job, error);
+}
+
+static json_t *save_socket_names(const struct state_source *source)
+{
+    return json_incref(source->names);
+}
+
+const struct state_kind state_socket_names = {
+    .name = "names", .save = save_socket_names, .restore = link_sockets};

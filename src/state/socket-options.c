@@ -20,6 +20,7 @@
 #include "basic/text.h"
 #include "copy/helper.h"
 #include "state/enter.h"
+#include "state/kinds.h"
 #include "state/socket-groups.h"
 
 enum {
@@ -264,11 +265,6 @@ void socket_reading_free(struct socket_reading *reading)
     multicast_groups_done(&reading->groups);
     json_decref(reading->list);
     free(reading);
-}
-
-json_t *socket_reading_list(const struct socket_reading *reading)
-{
-    return json_incref(reading->list);
 }
 
 /* Returns the default values for a kind of socket, or NULL if such a socket can't be created. Then
@@ -535,3 +531,19 @@ int socket_options_apply(const json_t *list, pid_t inside, const struct credenti
     helper_memory_free(job.packet, sizeof *job.packet);
     return r;
 }
+
+/* Returns [{"pid", "fd", "options": {NAME: HEX}, "groups": [...]}], with process ids of the
+ * processes' own pid namespace. */
+static json_t *save_socket_options(const struct state_source *source)
+{
+    return json_incref(source->sockets->list);
+}
+
+static int restore_socket_options(const json_t *list, const struct state_target *target,
+                                  struct error *error)
+{
+    return socket_options_apply(list, target->inside, target->creator, error);
+}
+
+const struct state_kind state_socket_options = {
+    .name = "socket_options", .save = save_socket_options, .restore = restore_socket_options};

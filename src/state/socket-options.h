@@ -9,7 +9,6 @@
 
 #include <jansson.h>
 
-#include "basic/cleanup.h"
 #include "basic/error.h"
 #include "proc/credentials.h"
 #include "proc/process.h"
@@ -20,7 +19,6 @@ struct socket_reading;
 /* The caller frees it with socket_reading_free(). */
 struct socket_reading *socket_reading_new(void);
 void socket_reading_free(struct socket_reading *reading);
-DEFINE_CLEANUP(free_socket_reading, struct socket_reading *, socket_reading_free)
 
 /*
  * Adds a socket, once. It is the descriptor `fd` of the process `owner`, and `copy` is our own
@@ -28,10 +26,6 @@ DEFINE_CLEANUP(free_socket_reading, struct socket_reading *, socket_reading_free
  */
 int socket_reading_add(struct socket_reading *reading, const struct process *owner, int fd,
                        int copy, struct error *error);
-
-/* Returns [{"pid", "fd", "options": {NAME: HEX}, "groups": [...]}], with process ids of the
- * processes' own pid namespace. The caller releases the list. */
-json_t *socket_reading_list(const struct socket_reading *reading);
 
 /*
  * Sets the options of restored processes before they run. Process ids are those of the pid

@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "state/written-files.h"
-
+/*
+ * Files that a workload keeps its data in, but does not have open at the checkpoint. An idle
+ * database closes its files and remembers their contents. If they change after the checkpoint, for
+ * example by an earlier restore of the same snapshot, the restored database overwrites newer data.
+ *
+ * Databases enter their data directory. So these are files in directories that processes have
+ * entered, or one level below, that were written to while the workload ran. Programs, settings and
+ * other data that the workload only reads are not among them.
+ */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -14,6 +21,7 @@
 #include "basic/text.h"
 #include "proc/process.h"
 #include "state/file-identity.h"
+#include "state/kinds.h"
 
 /* The workload is frozen meanwhile, and its directory may be on a slow file server. */
 enum { DIRECTORIES_MAXIMUM = 16, ENTRIES_MAXIMUM = 4096, FILES_MAXIMUM = 256 };
@@ -146,8 +154,10 @@ static void search_current_directories(struct written_search *search,
         free(seen[--count]);
 }
 
-json_t *written_files_read(const struct process_tree *tree, const struct criu_file *opened,
-                           size_t opened_count)
+/* Omits the `opened` files, because file_identities_read() judges them. The list has the same form.
+ */
+static json_t *written_files_read(const struct process_tree *tree, const struct criu_file *opened,
+                                  size_t opened_count)
 {
     struct written_search search = {
         .opened = opened,
@@ -159,3 +169,32 @@ json_t *written_files_read(const struct process_tree *tree, const struct criu_fi
     search_current_directories(&search, tree);
     return search.list;
 }
+
+/* The files of a container are restored with it. */
+static json_t *save_written_files(const struct state_source *source)
+{
+    const struct file_identities_request *opened = source->files;
+
+    return opened->on_volumes ? NULL
+                              : written_files_read(source->tree, opened->files, opened->count);
+}
+
+/* Programs other than databases may well continue, so a change is a note and not an error. */
+static int report_changed_data(const json_t *list, const struct state_files *files,
+                               struct error *error)
+{
+    CLEANUP(free_ptr) char *unused = NULL, *note = NULL;
+    CLEANUP(error_done) struct error change = ERROR_INIT;
+
+    (void)error;
+    if (file_identities_check(list, files->root, false, &unused, &change) < 0) {
+        note = text_format("%s; a database would continue with older data and damage it "
+                           "[data-changed]",
+                           change.message);
+        reporter_note(files->reporter, note);
+    }
+    return 0;
+}
+
+const struct state_kind state_written_files = {
+    .name = "written", .save = save_written_files, .check = report_changed_data};

@@ -77,7 +77,7 @@ int target_add_protection(const struct container_restore *restore, struct error 
     int r = restore_replace_labels(&restore->common, authority->credentials.label, error);
 
     /* The images of a rehearsal already have the filters of the same container. */
-    if (r < 0 || restore->request->rehearsal)
+    if (r < 0 || restore->copy_of)
         return r;
     r = criu_threads_read(images, &all, error);
     return r < 0 ? r
@@ -305,9 +305,8 @@ int target_check_processes(const struct container_restore *restore, const struct
 int target_lower_limits(const struct container_restore *restore, const struct process_tree *tree,
                         struct error *error)
 {
-    const struct container_restore_request *request = restore->request;
     /* The first process of a rehearsal's target belongs to this program and has its limits. */
-    pid_t like = request->rehearsal ? request->source : restore->target.pid;
+    pid_t like = restore->copy_of ? restore->copy_of : restore->target.pid;
     bool favoured = credentials_have(&restore->authority.credentials, CAP_SYS_NICE), any = false;
     int r = limits_adapt_oom_adjustments(tree, like, error);
 

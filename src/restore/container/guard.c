@@ -95,7 +95,7 @@ static int record_target(struct guard *guard, struct error *error)
 
     guard->was_clean = progress && fstat(*progress, &st) == 0 && st.st_size == 0;
     /* The target of a rehearsal ends with it. */
-    if (guard->archives[ARCHIVE_ROOTFS] < 0 || restore->request->rehearsal)
+    if (guard->archives[ARCHIVE_ROOTFS] < 0 || restore->copy_of)
         return 0;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         files.rlim_cur = files.rlim_max;

@@ -28,10 +28,6 @@ struct container_restore_request {
     bool any_volumes;   /* the target may lack volumes in which no file was open */
     bool own;           /* the target is the container that we run in (container/own.h) */
     bool waits;         /* the target waits for an agent, and must still do so */
-    /* The target is a copy of the source's container. The restore stops before the processes would
-     * run, and undoes everything. */
-    bool rehearsal;
-    pid_t source; /* with `rehearsal`: first process of the snapshot's source */
     /* path of a file in the target that says "restored" before any restored process runs; or
      * NULL */
     const char *marker;
@@ -58,5 +54,10 @@ struct container_restore_result {
  * "criu-…", "cuda-…" and others. */
 int container_restore_run(const struct container_restore_request *request,
                           struct container_restore_result *ret_result, struct error *error);
+
+/* The same into a copy of the container whose first process is `source`, up to the moment before
+ * the processes would run (restore/rehearsal.h). Then undoes it. */
+int container_restore_rehearse(const struct container_restore_request *request, pid_t source,
+                               struct error *error);
 
 void container_restore_result_done(struct container_restore_result *result);

@@ -92,7 +92,7 @@ static int run_stopper(int socket, void *context)
  * rehearsal runs no program of others. */
 static bool needs_stopper(const struct container_restore *restore)
 {
-    return !restore->request->own && !restore->request->rehearsal;
+    return !restore->request->own && !restore->copy_of;
 }
 
 int target_stopper_start(struct container_restore *restore, struct error *error)

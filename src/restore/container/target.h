@@ -50,6 +50,7 @@ struct container_restore {
     const struct container_restore_request *request;
     json_t *source; /* owns `common.plan.container` */
     struct container_view target;
+    pid_t copy_of; /* in a rehearsal: first process of the container that `target` imitates */
     struct authority authority; /* rights of the target */
     int user_namespace;         /* open user namespace of the target; -1: ours */
     struct leaf port_keeper;    /* process that keeps the ports that the restore needs */
@@ -59,7 +60,6 @@ struct container_restore {
     bool guarded;               /* it is ready, and files may have been changed */
     struct bulk *bulk;          /* contents of large files, while files are written */
     struct target_mounts mounts;
-    char **directories; /* those that CRIU will leave behind (state/remap.h) */
     struct target_helper helper;
     struct target_marker marker;
     int criu_receiver, criu_sender; /* socket pair over which CRIU's own socket arrives */

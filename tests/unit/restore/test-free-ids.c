@@ -20,18 +20,18 @@
 #include "basic/clock.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "restore/workload.h"
+#include "restore/tree.h"
 
 enum { END_MSEC = 100 };
 
 static int check_id(pid_t pid, struct error *error)
 {
-    struct workload_restore restore = {.mode = WORKLOAD_HOST_PIDS, .common = RESTORE_INIT};
+    struct tree_restore restore = {.mode = WORKLOAD_HOST_PIDS};
 
     restore.common.plan.captured_mode = WORKLOAD_HOST_PIDS;
     restore.common.plan.pids = &pid;
     restore.common.plan.pid_count = 1;
-    return workload_restore_check_ids(&restore, error);
+    return tree_restore_check_ids(&restore, error);
 }
 
 static void live_process_has_its_id(void **state)

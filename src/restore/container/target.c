@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "restore/container/restore.h"
-
+/* The target of a restore into a container. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/seccomp.h>
@@ -17,14 +16,12 @@
 #include "basic/cleanup.h"
 #include "basic/fault.h"
 #include "basic/file.h"
-#include "basic/interrupt.h"
 #include "basic/json-member.h"
 #include "basic/lock.h"
 #include "basic/text.h"
 #include "bulk/bulk.h"
 #include "container/own.h"
 #include "criu/images/images.h"
-#include "criu/images/sizes.h"
 #include "criu/images/volumes.h"
 #include "proc/namespaces.h"
 #include "proc/process.h"
@@ -33,7 +30,6 @@
 #include "restore/container/target.h"
 #include "restore/files.h"
 #include "rootfs/ids.h"
-#include "state/remap.h"
 
 static bool is_known_to_differ(const json_t *source, const char *key, const char *target)
 {
@@ -68,7 +64,7 @@ static int describe_target_by_source(struct container_restore *restore, struct e
 {
     struct container_view *target = &restore->target;
     struct container_view source = CONTAINER_VIEW_INIT, copy = *target;
-    int r = container_view_read(restore->request->source, &source, error);
+    int r = container_view_read(restore->copy_of, &source, error);
 
     if (r < 0)
         return r;
@@ -103,17 +99,6 @@ static bool is_on_volume(const char *path, const void *context)
 static bool is_on_image(const char *path, const void *context)
 {
     return is_on_mount(context, path, MOUNT_ROOT);
-}
-
-/* Other containers can have locked files of a volume, and processes of the target also those of its
- * image. A rehearsal has copies of the files, so the locks of its source don't matter. */
-static int check_locks(const struct container_restore *restore,
-                       bool (*includes)(const char *path, const void *context), struct error *error)
-{
-    const struct restore_present_files present = {
-        .root = restore->target.root, .includes = includes, .context = &restore->target};
-
-    return restore->request->rehearsal ? 0 : restore_check_locks(&restore->common, &present, error);
 }
 
 /* A node may have more GPUs than the target. */
@@ -169,66 +154,70 @@ static void forget_toolkit_tmpfs(struct container_restore *restore)
     restore->common.plan.container = restore->source;
 }
 
-/* Opens the snapshot and checks it against the target. Nothing has been changed so far. */
-static int check_snapshot(struct container_restore *restore, struct error *error)
+static int find_container(struct restore *common, struct error *error)
+{
+    const struct container_restore_request *request = ((struct container_restore *)common)->request;
+
+    if (request->own ? own_container_is_first(request->target)
+                     : container_is_first(request->target))
+        return 0;
+    return error_set(error, "target-unfit", EINVAL,
+                     "Process %d is not the first one of a running container",
+                     (int)request->target);
+}
+
+/* Checks the snapshot against the target, whose view has been read. */
+static int check_fit(struct container_restore *restore, struct error *error)
 {
     const struct container_restore_request *request = restore->request;
     struct restore *common = &restore->common;
     int r;
 
-    if (request->own ? !own_container_is_first(request->target)
-                     : !container_is_first(request->target))
-        return error_set(error, "target-unfit", EINVAL,
-                         "Process %d is not the first one of a running container",
-                         (int)request->target);
-    r = restore_open(common, error);
-    if (r < 0)
-        return r;
-    if (!common->plan.container)
-        return error_set(error, "not-a-container", 0, "Snapshot %s was not taken of a container",
-                         snapshot_id(common->snapshot));
     forget_toolkit_tmpfs(restore);
-    r = restore_choose_tcp(common, error);
-    if (r < 0)
-        return r;
-    r = criu_find(&common->criu, error);
-    if (r < 0)
-        return r;
-    r = container_view_read(request->target, &restore->target, error);
-    if (r == 0 && request->rehearsal)
-        r = describe_target_by_source(restore, error);
-    if (r < 0)
-        return r;
-    if (!request->own && !request->rehearsal)
-        r = wait_for_others(restore, error);
-    if (r < 0)
-        return r;
+    common->present =
+        (struct restore_present_files){restore->target.root, is_on_volume, &restore->target};
+    common->creator = &restore->target.credentials;
     restore->waits = request->waits || target_waits(restore);
     r = target_read_authority(restore, error);
-    if (r < 0)
-        return r;
-    r = snapshot_open_bulk(common->snapshot, &restore->bulk, error);
-    if (r < 0)
-        return r;
-    r = target_launcher_start(restore, error);
-    if (r < 0)
-        return r;
-    r = restore_check_processor(common, error);
-    if (r < 0)
-        return r;
-    r = check_gpus(restore, error);
-    if (r < 0)
-        return r;
-    r = check_image(restore, error);
-    if (r < 0)
-        return r;
-    r = target_check(restore, error);
-    if (r == 0 && restore->request->check)
-        r = restore->request->check(restore->request->check_context, common->snapshot, error);
-    if (r < 0)
-        return r;
-    r = check_locks(restore, is_on_volume, error);
-    return r < 0 ? r : fault_point("restore-check", error);
+    if (r == 0)
+        r = snapshot_open_bulk(common->snapshot, &restore->bulk, error);
+    if (r == 0)
+        r = target_launcher_start(restore, error);
+    if (r == 0)
+        r = restore_check_processor(common, error);
+    if (r == 0)
+        r = check_gpus(restore, error);
+    if (r == 0)
+        r = check_image(restore, error);
+    if (r == 0)
+        r = target_check(restore, error);
+    if (r == 0 && request->check)
+        r = request->check(request->check_context, common->snapshot, error);
+    return r;
+}
+
+static int check_container(struct restore *common, struct error *error)
+{
+    struct container_restore *restore = (struct container_restore *)common;
+    int r = container_view_read(restore->request->target, &restore->target, error);
+
+    if (r == 0 && !restore->request->own)
+        r = wait_for_others(restore, error);
+    if (r == 0)
+        r = check_fit(restore, error);
+    /* Other containers can have locked files of a volume. */
+    return r < 0 ? r : restore_check_locks(common, &common->present, error);
+}
+
+/* A rehearsal has copies of the files, so locks and changes of its source don't matter. */
+static int check_copy(struct restore *common, struct error *error)
+{
+    struct container_restore *restore = (struct container_restore *)common;
+    int r = container_view_read(restore->request->target, &restore->target, error);
+
+    if (r == 0)
+        r = describe_target_by_source(restore, error);
+    return r < 0 ? r : check_fit(restore, error);
 }
 
 /* Gives a pipe to the target's user, because CRIU opens it again as that user. Not all runtimes do
@@ -312,6 +301,16 @@ static bool writes_settings(const struct container_restore *restore)
     return restore->target.own_user_ids && restore->common.plan.system_v;
 }
 
+static int enter_container(struct restore *common, struct criu_session **ret_session,
+                           struct error *error)
+{
+    int r;
+
+    phases_next(&common->phases, "enter");
+    r = fault_point("restore-supervisor", error);
+    return r < 0 ? r : start_helper((struct container_restore *)common, ret_session, error);
+}
+
 /* Lets the helper mount a /proc for the new pid namespace. CRIU has created the namespace and its
  * first process, and waits. */
 static int mount_proc(struct container_restore *restore, pid_t pid, struct error *error)
@@ -321,6 +320,7 @@ static int mount_proc(struct container_restore *restore, pid_t pid, struct error
 
     if (r < 0)
         return r;
+    restore->common.namespace_pid = restore->first;
     message = text_format("%s%d", writes_settings(restore) ? NSRESTORE_SETTINGS : NSRESTORE_PROC,
                           (int)restore->first);
     return target_helper_request(&restore->helper, message, error);
@@ -338,69 +338,37 @@ static int check_before_they_run(const struct container_restore *restore, struct
         r = target_lower_limits(restore, &tree, error);
     if (r == 0)
         target_check_marker(restore, restore->first);
-    /* From here on CRIU would let them run even if it fails. So after an error, or at the end of a
-     * rehearsal, this kills them first: all processes of a pid namespace end with the first one. */
-    if (r < 0 || restore->request->rehearsal)
+    /* From here on CRIU would let them run even if it fails. So after an error this kills them
+     * first: all processes of a pid namespace end with the first one. */
+    if (r < 0)
         (void)kill(restore->first, SIGKILL);
     return r;
 }
 
-/* CRIU restores the processes, and keeps them stopped until everything about them is right. */
-static int restore_processes_in_target(struct container_restore *restore,
-                                       struct criu_session *session, struct error *error)
+static int container_at_stop(struct restore *common, enum criu_stop stop, pid_t pid,
+                             struct error *error)
 {
-    pid_t pid;
-    int r = restore_request_processes(&restore->common, session, error);
+    struct container_restore *restore = (struct container_restore *)common;
 
-    if (r < 0)
-        return r;
-    r = criu_session_reach(session, CRIU_STOP_NAMESPACES, &pid, error);
-    if (r < 0)
-        return r;
-    r = mount_proc(restore, pid, error);
-    if (r < 0)
-        return r;
-    r = criu_session_reach(session, CRIU_STOP_RESTORED, NULL, error);
-    if (r == 0 && writes_settings(restore))
-        r = target_helper_request(&restore->helper, NSRESTORE_PROTECT, error);
-    if (r < 0)
-        return r;
-    r = restore_complete_stopped_processes(&restore->common, restore->first,
-                                           &restore->target.credentials, error);
-    if (r < 0)
-        return r;
-    r = criu_session_reach(session, CRIU_STOP_READY, NULL, error);
-    if (r < 0)
-        return r;
-    remap_remove_directories(STEAL_PTR(restore->directories), restore->target.root);
-    r = check_before_they_run(restore, error);
-    if (r < 0 || restore->request->rehearsal)
-        return r;
-    return criu_session_reach(session, CRIU_STOP_DONE, NULL, error);
+    if (stop == CRIU_STOP_NAMESPACES)
+        return mount_proc(restore, pid, error);
+    if (stop == CRIU_STOP_RESTORED && writes_settings(restore))
+        return target_helper_request(&restore->helper, NSRESTORE_PROTECT, error);
+    return stop == CRIU_STOP_READY ? check_before_they_run(restore, error) : 0;
 }
 
-static int accept_changed_files(const struct container_restore *restore, struct error *error)
+static int copy_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, struct error *error)
 {
-    const struct criu_sizes_request request = {.images = restore->common.images,
-                                               .root = restore->target.root,
-                                               .is_present = is_on_volume,
-                                               .context = &restore->target,
-                                               .any_size = restore->request->any_files,
-                                               .append_output = restore->request->append_output};
+    struct container_restore *restore = (struct container_restore *)common;
+    int r = container_at_stop(common, stop, pid, error);
 
-    return criu_images_accept_sizes(&request, error);
-}
-
-static int check_volume_files(const struct container_restore *restore, struct error *error)
-{
-    const struct restore_present_files present = {restore->target.root, is_on_volume,
-                                                  &restore->target};
-    int r = 0;
-
-    if (!restore->request->any_files)
-        r = restore_compare_files(&restore->common, present.root, restore->request->append_output,
-                                  error);
-    return r < 0 ? r : restore_check_writers(&restore->common, &present, error);
+    if (r < 0 || stop != CRIU_STOP_READY)
+        return r;
+    /* CRIU would let the processes run. Once they are killed it would wait for them, and they only
+     * end with CRIU. So nsrestore ends before the session, and ends CRIU. */
+    (void)kill(restore->first, SIGKILL);
+    target_helper_undo(&restore->helper);
+    return 0;
 }
 
 static int follow_volumes(const struct container_restore *restore, struct error *error)
@@ -418,16 +386,16 @@ static int follow_volumes(const struct container_restore *restore, struct error 
     return r;
 }
 
-/* Prepares everything that needs no change to the target. */
-static int prepare_restore(struct container_restore *restore, struct error *error)
+static int adapt_images(struct container_restore *restore, struct error *error)
 {
     struct restore *common = &restore->common;
-    int r = 0;
+    /* Stopping the target's processes takes a while, so it begins first. */
+    int r = target_stopper_start(restore, error);
 
     /* In a target with a user namespace, CRIU is root of that namespace only and has no other
      * rights on this machine. So the files that it reads and writes here must belong to that
      * root. */
-    if (restore->target.own_user_ids)
+    if (r == 0 && restore->target.own_user_ids)
         r = namespace_open(restore->target.process, NAMESPACE_USER, &restore->user_namespace,
                            error);
     if (r == 0)
@@ -436,12 +404,16 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
         r = target_adapt_network(restore, error);
     if (r == 0)
         r = target_add_protection(restore, error);
-    if (r == 0)
-        r = follow_volumes(restore, error);
-    if (r == 0 && !restore->request->rehearsal)
-        r = check_volume_files(restore, error);
-    if (r == 0)
-        r = accept_changed_files(restore, error);
+    return r < 0 ? r : follow_volumes(restore, error);
+}
+
+/* Completes the images that CRIU will read, and makes the last checks that need no change to the
+ * target. */
+static int check_final_images(struct container_restore *restore, struct error *error)
+{
+    struct restore *common = &restore->common;
+    int r = restore_accept_sizes(common, error);
+
     if (r < 0)
         return r;
     /* Paths in malicious images could make CRIU create files among these, after they have been
@@ -449,14 +421,29 @@ static int prepare_restore(struct container_restore *restore, struct error *erro
     r = snapshot_protect_view(common->snapshot, restore->user_namespace);
     if (r < 0)
         return error_set(error, "user-mapping", r, "Can't protect the snapshot from the target");
-    return restore_open_gpus(common, error);
+    r = restore_open_gpus(common, error);
+    if (r == 0)
+        r = target_check_images(restore, error);
+    if (r == 0)
+        r = target_check_files(restore, error);
+    if (r == 0)
+        r = target_stopper_wait(restore, error);
+    /* An entry point waits for a limited time, and then starts its program. Now that it is stopped,
+     * it can't do that any more. */
+    if (r == 0 && restore->waits && !target_waits(restore))
+        return error_set(error, "target-started", EBUSY,
+                         "The target container has started its program while the restore was "
+                         "prepared");
+    return r;
 }
 
 /* Makes the first changes to the target. */
 static int restore_files(struct container_restore *restore, struct error *error)
 {
-    int r = target_guard_start(restore, error);
+    int r;
 
+    phases_next(&restore->common.phases, "files");
+    r = target_guard_start(restore, error);
     /* These mounts are attached nowhere, so the guard can record the target meanwhile. */
     if (r == 0)
         r = target_make_mounts(restore, &restore->mounts, error);
@@ -469,73 +456,43 @@ static int restore_files(struct container_restore *restore, struct error *error)
     if (r == 0)
         r = target_guard_create_missing_files(restore, error);
     bulk_free(STEAL_PTR(restore->bulk));
-    restore->directories = remap_missing_directories(restore->common.images, restore->target.root);
-    /* Changed files of the image are new ones, which have no locks. */
-    return r < 0 ? r : check_locks(restore, is_on_image, error);
+    return r;
 }
 
-/* All steps of a restore into a container in order. */
-static int restore_steps(struct container_restore *restore, struct error *error)
+static int prepare_container(struct restore *common, struct error *error)
 {
-    struct restore *common = &restore->common;
-    struct criu_session *session = NULL;
-    int r;
+    struct container_restore *restore = (struct container_restore *)common;
+    const struct restore_present_files image = {restore->target.root, is_on_image,
+                                                &restore->target};
+    int r = adapt_images(restore, error);
 
-    phases_next(&common->phases, "check");
-    r = check_snapshot(restore, error);
-    if (r < 0)
-        return r;
-    phases_next(&common->phases, "prepare");
-    /* Stopping the target's processes takes a while, so it begins before the checks. */
-    r = target_stopper_start(restore, error);
-    if (r < 0)
-        return r;
-    r = prepare_restore(restore, error);
-    if (r < 0)
-        return r;
-    /* After prepare_restore(), so that these are the images that CRIU will read. */
-    r = target_check_images(restore, error);
-    if (r < 0)
-        return r;
-    r = target_check_files(restore, error);
-    if (r < 0)
-        return r;
-    r = target_stopper_wait(restore, error);
-    if (r < 0)
-        return r;
-    /* An entry point waits for a limited time, and then starts its program. Now that it is stopped,
-     * it can't do that any more. */
-    if (restore->waits && !target_waits(restore))
-        return error_set(error, "target-started", EBUSY,
-                         "The target container has started its program while the restore was "
-                         "prepared");
-
-    /* Everything that can be checked in advance has been checked. */
-    phases_next(&common->phases, "files");
-    r = restore_files(restore, error);
-    if (r < 0)
-        return r;
-
-    phases_next(&common->phases, "enter");
-    r = fault_point("restore-supervisor", error);
-    if (r < 0)
-        return r;
-    r = start_helper(restore, &session, error);
-    if (r < 0)
-        return r;
-    phases_next(&common->phases, "restore");
-    r = restore_processes_in_target(restore, session, error);
-    /* CRIU would wait for the killed processes, which only end with CRIU, until nsrestore notices
-     * that. So nsrestore ends first, and ends CRIU. */
-    if (r == 0 && restore->request->rehearsal)
-        target_helper_undo(&restore->helper);
-    criu_session_free(session);
-    r = restore_finish_gpus(common, r, error);
-    if (r < 0 || restore->request->rehearsal)
-        return r;
-    r = fault_point("restore-resumed", error);
     if (r == 0)
-        r = restore_group_wait(common, error);
+        r = restore_compare_files(common, error);
+    if (r == 0)
+        r = restore_check_writers(common, error);
+    if (r == 0)
+        r = check_final_images(restore, error);
+    if (r == 0)
+        r = restore_files(restore, error);
+    /* The target can have locked files of its image. Changed ones are new, and have no locks. */
+    return r < 0 ? r : restore_check_locks(common, &image, error);
+}
+
+static int prepare_copy(struct restore *common, struct error *error)
+{
+    struct container_restore *restore = (struct container_restore *)common;
+    int r = adapt_images(restore, error);
+
+    if (r == 0)
+        r = check_final_images(restore, error);
+    return r < 0 ? r : restore_files(restore, error);
+}
+
+static int release_container(struct restore *common, struct error *error)
+{
+    struct container_restore *restore = (struct container_restore *)common;
+    int r = restore_group_wait(common, error);
+
     if (r < 0)
         return r;
     r = target_helper_request(&restore->helper, NSRESTORE_RELEASE, error);
@@ -543,9 +500,15 @@ static int restore_steps(struct container_restore *restore, struct error *error)
     return r;
 }
 
-/* Undoes a failed restore. The helper does this itself, but may be the process that was killed. */
-static void undo_restore(struct container_restore *restore)
+static void keep_container(struct restore *common)
 {
+    (void)target_guard_finish((struct container_restore *)common, true, NULL);
+}
+
+/* Undoes a failed restore. The helper does this itself, but may be the process that was killed. */
+static void undo_container(struct restore *common)
+{
+    struct container_restore *restore = (struct container_restore *)common;
     CLEANUP(error_done) struct error problem = ERROR_INIT;
     CLEANUP(free_ptr) char *note = NULL;
 
@@ -559,6 +522,32 @@ static void undo_restore(struct container_restore *restore)
     reporter_note(restore->common.options->reporter, note);
 }
 
+static const struct restore_target_ops container_ops = {
+    .is_container = true,
+    .find = find_container,
+    .check = check_container,
+    .prepare = prepare_container,
+    .start_criu = enter_container,
+    .at_stop = container_at_stop,
+    .first_stop = CRIU_STOP_NAMESPACES,
+    .last_stop = CRIU_STOP_DONE,
+    .release = release_container,
+    .keep = keep_container,
+    .undo = undo_container,
+};
+
+static const struct restore_target_ops container_rehearsal_ops = {
+    .is_container = true,
+    .find = find_container,
+    .check = check_copy,
+    .prepare = prepare_copy,
+    .start_criu = enter_container,
+    .at_stop = copy_at_stop,
+    .first_stop = CRIU_STOP_NAMESPACES,
+    .last_stop = CRIU_STOP_READY,
+    .undo = undo_container,
+};
+
 static void container_restore_done(struct container_restore *restore)
 {
     target_mounts_done(&restore->mounts);
@@ -569,58 +558,53 @@ static void container_restore_done(struct container_restore *restore)
     container_view_done(&restore->target);
     authority_done(&restore->authority);
     close_fd(&restore->user_namespace);
-    criu_names_free(restore->directories);
     close_fd(&restore->criu_receiver);
     close_fd(&restore->criu_sender);
     restore_done(&restore->common);
     json_decref(restore->source);
 }
 
+static struct container_restore
+container_restore_new(const struct restore_target_ops *ops,
+                      const struct container_restore_request *request)
+{
+    return (struct container_restore){.common = RESTORE_INIT(ops, request),
+                                      .request = request,
+                                      .target = CONTAINER_VIEW_INIT,
+                                      .authority = AUTHORITY_INIT,
+                                      .user_namespace = -1,
+                                      .port_keeper = LEAF_INIT,
+                                      .stopper = LEAF_INIT,
+                                      .launcher = LEAF_INIT,
+                                      .guard = LEAF_INIT,
+                                      .helper = TARGET_HELPER_INIT,
+                                      .marker = {.directory = -1},
+                                      .criu_receiver = -1,
+                                      .criu_sender = -1};
+}
+
+int container_restore_rehearse(const struct container_restore_request *request, pid_t source,
+                               struct error *error)
+{
+    CLEANUP(container_restore_done)
+    struct container_restore restore = container_restore_new(&container_rehearsal_ops, request);
+
+    restore.copy_of = source;
+    return restore_perform(&restore.common, error);
+}
+
 int container_restore_run(const struct container_restore_request *request,
                           struct container_restore_result *ret_result, struct error *error)
 {
     CLEANUP(container_restore_done)
-    struct container_restore restore = {.common = RESTORE_INIT,
-                                        .request = request,
-                                        .target = CONTAINER_VIEW_INIT,
-                                        .authority = AUTHORITY_INIT,
-                                        .user_namespace = -1,
-                                        .port_keeper = LEAF_INIT,
-                                        .stopper = LEAF_INIT,
-                                        .launcher = LEAF_INIT,
-                                        .guard = LEAF_INIT,
-                                        .helper = TARGET_HELPER_INIT,
-                                        .marker = {.directory = -1},
-                                        .criu_receiver = -1,
-                                        .criu_sender = -1};
-    const struct snapshot *snapshot;
-    struct error failure = ERROR_INIT;
+    struct container_restore restore = container_restore_new(&container_ops, request);
+    int r = restore_perform(&restore.common, error);
+    const struct snapshot *snapshot = restore.common.snapshot;
     pid_t inner = 0;
-    int r;
 
-    restore.common.options = &request->options;
-    phases_begin(&restore.common.phases, request->options.reporter);
-    interrupt_set_timeout(request->rehearsal ? 0 : request->options.timeout_seconds);
-    r = restore_steps(&restore, &failure);
-    interrupt_set_timeout(0);
-    restore_explain_failure(&restore.common, &failure);
-    if (r < 0 || request->rehearsal)
-        undo_restore(&restore);
-    else
-        (void)target_guard_finish(&restore, true, NULL);
-    group_leave(STEAL_PTR(restore.common.group), &failure);
-    if (request->rehearsal) { /* the capture has the log (options.criu_log) and reports the error */
-        restore_remove_logs(&restore.common);
-        error_move(error, &failure);
+    if (r < 0)
         return r;
-    }
-    if (r < 0) {
-        restore_keep_logs(&restore.common, &failure);
-        error_move(error, &failure);
-        return r;
-    }
     (void)namespace_pid_to_inner(restore.target.pid, restore.first, &inner, NULL);
-    snapshot = restore.common.snapshot;
     *ret_result = (struct container_restore_result){
         .pid = restore.first,
         .inner_pid = inner,
@@ -629,7 +613,6 @@ int container_restore_run(const struct container_restore_request *request,
         .seconds = phases_seconds(&restore.common.phases),
         .phases = json_incref(restore.common.phases.list),
     };
-    restore_remove_logs(&restore.common);
     return 0;
 }
 
