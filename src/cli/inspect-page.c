@@ -73,18 +73,11 @@ static void put_fact(FILE *stream, const char *label, char *value)
     (void)fputs("</td></tr>\n", stream);
 }
 
-/* "2 x NVIDIA H100". */
-static char *describe_gpus(const json_t *gpus)
-{
-    return text_format("%zu x %s", json_array_size(gpus),
-                       view_text(json_array_get(gpus, 0), "name", "?"));
-}
-
 /* What most readers look for: what was saved, and from what. */
 static void put_summary(FILE *stream, const struct snapshot *snapshot)
 {
     const json_t *manifest = snapshot_manifest(snapshot);
-    const json_t *gpus = view_array(manifest, "cuda.gpus");
+    const struct saved_cuda *cuda = &snapshot_contents(snapshot)->saved.cuda;
     const char *image = view_text(manifest, "container.image", NULL);
     CLEANUP(free_ptr) char *size = text_bytes(snapshot_bytes(snapshot));
 
@@ -94,29 +87,27 @@ static void put_summary(FILE *stream, const struct snapshot *snapshot)
         put_fact(stream, "Image", text_copy(image));
     put_fact(stream, "TCP ports", view_ports(manifest));
     put_fact(stream, "Environment", view_environment(manifest));
-    if (json_array_size(gpus))
-        put_fact(stream, "GPUs", describe_gpus(gpus));
+    if (cuda->gpu_count)
+        put_fact(stream, "GPUs",
+                 text_format("%zu x %s", cuda->gpu_count, view_known(cuda->gpus[0].name)));
     put_fact(stream, "Created", text_copy(snapshot_created(snapshot)));
     put_fact(stream, "Size",
              text_format("%s in %zu files", size, snapshot_contents(snapshot)->file_count));
     (void)fputs("</table>\n", stream);
 }
 
-static void put_container_restore(FILE *stream, const json_t *container)
+static void put_container_restore(FILE *stream, const struct saved_container *container)
 {
-    const json_t *mounts = view_array(container, "mounts");
-
     (void)fputs("<p>NAME is a running container. Start it from the image ", stream);
-    put_text(stream, view_text(container, "image", "of the source"));
+    put_text(stream, container->image && *container->image ? container->image : "of the source");
     (void)fputs(" with <code>--entrypoint sleep IMAGE infinity</code>", stream);
-    for (size_t i = 0, count = 0; i < json_array_size(mounts); i++) {
-        const json_t *mount = json_array_get(mounts, i);
+    for (size_t i = 0, count = 0; i < container->mount_count; i++) {
+        const struct saved_mount *mount = &container->mounts[i];
 
-        if (!json_is_true(view_value(mount, "used")) ||
-            !text_equal(view_text(mount, "role", ""), "volume"))
+        if (!mount->used || !mount->volume)
             continue;
         (void)fputs(count++ ? ", " : " and the volumes at ", stream);
-        put_text(stream, view_text(mount, "point", "?"));
+        put_text(stream, view_known(mount->point));
     }
     (void)fputs(".</p>\n", stream);
 }
@@ -124,8 +115,7 @@ static void put_container_restore(FILE *stream, const json_t *container)
 /* The command that restores this version. */
 static void put_restore(FILE *stream, const struct snapshot *snapshot)
 {
-    const json_t *container = view_value(snapshot_manifest(snapshot), "container");
-    bool in_container = json_is_object(container);
+    bool in_container = json_is_object(view_value(snapshot_manifest(snapshot), "container"));
 
     (void)fputs("<h2>Restore</h2>\n<pre><code>snapshotctl restore ", stream);
     put_text(stream, snapshot_id(snapshot));
@@ -133,7 +123,7 @@ static void put_restore(FILE *stream, const struct snapshot *snapshot)
     put_text(stream, snapshot_version(snapshot));
     (void)fprintf(stream, " %s</code></pre>\n", in_container ? "--container NAME" : "--detach");
     if (in_container)
-        put_container_restore(stream, container);
+        put_container_restore(stream, &snapshot_contents(snapshot)->saved.container);
 }
 
 static void put_details(FILE *stream, const struct snapshot *snapshot)
@@ -158,69 +148,59 @@ static void put_details(FILE *stream, const struct snapshot *snapshot)
     (void)fputs("</table>\n", stream);
 }
 
-static void put_gpus(FILE *stream, const json_t *manifest)
+static void put_gpus(FILE *stream, const struct saved_cuda *cuda)
 {
-    const json_t *gpus = view_array(manifest, "cuda.gpus");
-
-    if (json_array_size(gpus) == 0)
+    if (cuda->gpu_count == 0)
         return;
     (void)fputs("<h2>GPUs</h2>\n<p>Driver ", stream);
-    put_text(stream, view_text(manifest, "cuda.driver", "?"));
+    put_text(stream, view_known(cuda->driver));
     (void)fputs("</p>\n<table><tr><th>UUID</th><th>Model</th><th class=n>Memory</th></tr>\n",
                 stream);
-    for (size_t i = 0; i < json_array_size(gpus); i++) {
-        const json_t *gpu = json_array_get(gpus, i);
+    for (size_t i = 0; i < cuda->gpu_count; i++) {
+        const struct saved_gpu *gpu = &cuda->gpus[i];
 
         (void)fputs("<tr><td><code>", stream);
-        put_text(stream, view_text(gpu, "uuid", "?"));
+        put_text(stream, view_known(gpu->uuid));
         (void)fputs("</code></td><td>", stream);
-        put_text(stream, view_text(gpu, "name", "?"));
+        put_text(stream, view_known(gpu->name));
         (void)fputs("</td><td class=n>", stream);
-        put_owned(stream, text_bytes(view_number(gpu, "memory")));
+        put_owned(stream, text_bytes(gpu->memory));
         (void)fputs("</td></tr>\n", stream);
     }
     (void)fputs("</table>\n", stream);
 }
 
-struct page_processes {
-    const json_t *manifest;
-    FILE *stream;
-};
-
-static void put_process(const json_t *process, size_t depth, void *context)
+static void put_process(FILE *stream, const struct view_process *row)
 {
-    const struct page_processes *list = context;
-    FILE *stream = list->stream;
-    const char *path = view_memory_path(list->manifest, process);
+    const struct saved_process *process = row->process;
 
     (void)fprintf(stream,
                   "<tr><td class=n>%" PRIu64 "</td><td style=\"padding-left:%zu.6em\"><code>",
-                  view_number(process, "pid"), depth > 20 ? 20 : depth);
-    put_owned(stream, view_command(view_value(process, "command")));
+                  process->pid, row->depth > 20 ? 20 : row->depth);
+    put_owned(stream, view_command(process->command));
     (void)fputs("</code>", stream);
-    if (path) {
+    if (row->memory_path) {
         (void)fputs(" <span class=gpu>GPU memory: ", stream);
-        put_text(stream, path);
+        put_text(stream, row->memory_path);
         (void)fputs("</span>", stream);
     }
-    (void)fprintf(stream, "</td><td class=n>%" PRIu64 "</td><td class=n>",
-                  view_number(process, "threads"));
-    put_owned(stream, text_bytes(view_number(process, "rss_bytes")));
+    (void)fprintf(stream, "</td><td class=n>%" PRIu64 "</td><td class=n>", process->threads);
+    put_owned(stream, text_bytes(process->rss_bytes));
     (void)fputs("</td></tr>\n", stream);
 }
 
-static void put_processes(FILE *stream, const json_t *manifest)
+static void put_processes(FILE *stream, const struct description *saved)
 {
-    const json_t *processes = view_array(manifest, "workload.processes");
-    struct page_processes list = {manifest, stream};
+    CLEANUP(free_ptr) struct view_process *rows = view_process_tree(saved);
 
-    if (json_array_size(processes) == 0)
+    if (saved->process_count == 0)
         return;
     (void)fprintf(stream,
                   "<h2>Processes (%zu)</h2>\n<table><tr><th class=n>Process id</th><th>Command</th>"
                   "<th class=n>Threads</th><th class=n>Resident</th></tr>\n",
-                  json_array_size(processes));
-    (void)view_process_tree(processes, put_process, &list);
+                  saved->process_count);
+    for (size_t i = 0; rows[i].process; i++)
+        put_process(stream, &rows[i]);
     (void)fputs("</table>\n", stream);
 }
 
@@ -307,6 +287,7 @@ static void put_files(FILE *stream, const struct manifest *contents)
 void inspect_page(FILE *stream, const struct snapshot *snapshot)
 {
     const json_t *manifest = snapshot_manifest(snapshot);
+    const struct description *saved = &snapshot_contents(snapshot)->saved;
 
     (void)fputs("<!DOCTYPE html>\n<html lang=en>\n<head>\n<meta charset=utf-8>\n"
                 "<meta name=viewport content=\"width=device-width\">\n"
@@ -322,8 +303,8 @@ void inspect_page(FILE *stream, const struct snapshot *snapshot)
     put_summary(stream, snapshot);
     put_restore(stream, snapshot);
     put_details(stream, snapshot);
-    put_gpus(stream, manifest);
-    put_processes(stream, manifest);
+    put_gpus(stream, &saved->cuda);
+    put_processes(stream, saved);
     put_bulk(stream, manifest);
     put_phases(stream, manifest);
     put_files(stream, snapshot_contents(snapshot));

@@ -62,58 +62,50 @@ static void print_facts(FILE *stream, const struct snapshot *snapshot)
     print_fact(stream, "criu", view_criu_version(manifest));
 }
 
-static void print_gpus(FILE *stream, const json_t *manifest)
+static void print_gpus(FILE *stream, const struct saved_cuda *cuda)
 {
-    const json_t *gpus = view_array(manifest, "cuda.gpus");
     struct table *table = table_new("  GPU|MODEL|>MEMORY");
 
-    for (size_t i = 0; i < json_array_size(gpus); i++) {
-        const json_t *gpu = json_array_get(gpus, i);
+    for (size_t i = 0; i < cuda->gpu_count; i++) {
+        const struct saved_gpu *gpu = &cuda->gpus[i];
 
-        table_add(table, text_format("  %s", view_text(gpu, "uuid", "?")));
-        table_add(table, text_copy(view_text(gpu, "name", "?")));
-        table_add(table, text_bytes(view_number(gpu, "memory")));
+        table_add(table, text_format("  %s", view_known(gpu->uuid)));
+        table_add(table, text_copy(view_known(gpu->name)));
+        table_add(table, text_bytes(gpu->memory));
     }
-    if (json_array_size(gpus)) {
+    if (cuda->gpu_count) {
         (void)fputs("\nGPUs, driver ", stream);
-        print_safe(stream, view_text(manifest, "cuda.driver", "?"));
+        print_safe(stream, view_known(cuda->driver));
         (void)fputc('\n', stream);
     }
     table_print(table, stream);
     table_free(table);
 }
 
-struct process_rows {
-    const json_t *manifest;
-    struct table *table;
-};
-
-static void add_process(const json_t *process, size_t depth, void *context)
+static void add_process(struct table *table, const struct view_process *row)
 {
-    const struct process_rows *rows = context;
-    struct table *table = rows->table;
-    const char *path = view_memory_path(rows->manifest, process);
-    CLEANUP(free_ptr) char *command = view_command(view_value(process, "command"));
-    int indent = (int)(depth > 20 ? 40 : 2 * depth);
+    const struct saved_process *process = row->process;
+    CLEANUP(free_ptr) char *command = view_command(process->command);
+    int indent = (int)(row->depth > 20 ? 40 : 2 * row->depth);
 
-    table_add(table, text_format("  %" PRIu64, view_number(process, "pid")));
-    table_add(table, text_format("%" PRIu64, view_number(process, "ppid")));
-    table_add(table, text_format("%" PRIu64, view_number(process, "threads")));
-    table_add(table, text_bytes(view_number(process, "rss_bytes")));
-    table_add(table, text_copy(path ? path : "-"));
+    table_add(table, text_format("  %" PRIu64, process->pid));
+    table_add(table, text_format("%" PRIu64, process->ppid));
+    table_add(table, text_format("%" PRIu64, process->threads));
+    table_add(table, text_bytes(process->rss_bytes));
+    table_add(table, text_copy(row->memory_path ? row->memory_path : "-"));
     table_add(table,
               text_format("%*s%.200s%s", indent, "", command, strlen(command) > 200 ? "..." : ""));
 }
 
-static void print_processes(FILE *stream, const json_t *manifest)
+static void print_processes(FILE *stream, const struct description *saved)
 {
     struct table *table = table_new(">  PID|>PPID|>THREADS|>RESIDENT|GPU MEMORY|COMMAND");
-    struct process_rows rows = {manifest, table};
-    size_t count =
-        view_process_tree(view_array(manifest, "workload.processes"), add_process, &rows);
+    CLEANUP(free_ptr) struct view_process *rows = view_process_tree(saved);
 
-    if (count)
-        (void)fprintf(stream, "\nProcesses (%zu)\n", count);
+    for (size_t i = 0; rows[i].process; i++)
+        add_process(table, &rows[i]);
+    if (saved->process_count)
+        (void)fprintf(stream, "\nProcesses (%zu)\n", saved->process_count);
     table_print(table, stream);
     table_free(table);
 }
@@ -207,42 +199,36 @@ static void print_text(FILE *stream, const char *title, const char *text)
 }
 
 /* The volumes that a target container needs, and the tmpfs mounts that are restored. */
-static void print_mounts(FILE *stream, const json_t *container)
+static void print_mounts(FILE *stream, const struct saved_container *container)
 {
-    const json_t *mounts = view_array(container, "mounts");
-
-    for (size_t i = 0; i < json_array_size(mounts); i++) {
-        const json_t *mount = json_array_get(mounts, i);
-        CLEANUP(free_ptr) char *line = NULL;
-
-        if (strcmp(view_text(mount, "role", ""), "volume") != 0)
-            continue;
-        line =
-            text_format("%s (%s%s)", view_text(mount, "point", "?"), view_text(mount, "type", "?"),
-                        json_is_true(view_value(mount, "used")) ? ", files open in it" : "");
-        print_text(stream, "volume", line);
-    }
-    mounts = view_array(container, "memory");
-    for (size_t i = 0; i < json_array_size(mounts); i++) {
-        const json_t *mount = json_array_get(mounts, i);
-        CLEANUP(free_ptr) char *size = text_bytes(view_number(mount, "bytes"));
+    for (size_t i = 0; i < container->mount_count; i++) {
+        const struct saved_mount *mount = &container->mounts[i];
         CLEANUP(free_ptr)
-        char *line = text_format("%s, %" PRIu64 " files, %s", view_text(mount, "point", "?"),
-                                 view_number(mount, "files"), size);
+        char *line = text_format("%s (%s%s)", view_known(mount->point), view_known(mount->type),
+                                 mount->used ? ", files open in it" : "");
+
+        if (mount->volume)
+            print_text(stream, "volume", line);
+    }
+    for (size_t i = 0; i < container->tmpfs_count; i++) {
+        const struct saved_archive *mount = &container->tmpfs[i];
+        CLEANUP(free_ptr) char *size = text_bytes(mount->bytes);
+        CLEANUP(free_ptr)
+        char *line =
+            text_format("%s, %" PRIu64 " files, %s", view_known(mount->point), mount->files, size);
 
         print_text(stream, "tmpfs", line);
     }
 }
 
-static void print_rootfs(FILE *stream, const json_t *container)
+static void print_rootfs(FILE *stream, const struct saved_archive *rootfs)
 {
-    const json_t *rootfs = view_value(container, "rootfs");
-    CLEANUP(free_ptr) char *size = text_bytes(view_number(rootfs, "bytes"));
+    CLEANUP(free_ptr) char *size = text_bytes(rootfs->bytes);
     CLEANUP(free_ptr)
-    char *line = text_format("%" PRIu64 " new or changed (%s), %" PRIu64 " removed",
-                             view_number(rootfs, "files"), size, view_number(rootfs, "removed"));
+    char *line = text_format("%" PRIu64 " new or changed (%s), %" PRIu64 " removed", rootfs->files,
+                             size, rootfs->removed);
 
-    print_text(stream, "files", json_is_object(rootfs) ? line : "not saved");
+    print_text(stream, "files", rootfs->name ? line : "not saved");
 }
 
 static void print_names(FILE *stream, const char *title, const char *prefix, const json_t *object)
@@ -281,11 +267,9 @@ static void print_template(FILE *stream, const json_t *record)
     }
 }
 
-static void print_container(FILE *stream, const json_t *manifest, bool verbose)
+static void print_container(FILE *stream, const json_t *container,
+                            const struct saved_container *saved, bool verbose)
 {
-    const json_t *container = view_value(manifest, "container");
-    const json_t *addresses = view_array(container, "addresses");
-
     if (!json_is_object(container))
         return;
     (void)fprintf(stream, "\nContainer\n");
@@ -298,24 +282,22 @@ static void print_container(FILE *stream, const json_t *manifest, bool verbose)
     print_text(stream, "pod", view_text(container, "pod.name", ""));
     print_text(stream, "namespace", view_text(container, "pod.namespace", ""));
     print_text(stream, "host name", view_text(container, "host_name", ""));
-    for (size_t i = 0; i < json_array_size(addresses); i++)
-        print_text(stream, "address",
-                   json_is_string(json_array_get(addresses, i))
-                       ? json_string_value(json_array_get(addresses, i))
-                       : "?");
-    print_rootfs(stream, container);
-    print_mounts(stream, container);
-    print_template(stream, view_value(container, "template"));
+    for (size_t i = 0; i < json_array_size(saved->addresses); i++)
+        print_text(stream, "address", view_text(json_array_get(saved->addresses, i), "", "?"));
+    print_rootfs(stream, &saved->rootfs);
+    print_mounts(stream, saved);
+    print_template(stream, saved->template);
 }
 
 void inspect_text(FILE *stream, const struct snapshot *snapshot, bool verbose)
 {
     const json_t *manifest = snapshot_manifest(snapshot);
+    const struct description *saved = &snapshot_contents(snapshot)->saved;
 
     print_facts(stream, snapshot);
-    print_container(stream, manifest, verbose);
-    print_gpus(stream, manifest);
-    print_processes(stream, manifest);
+    print_container(stream, view_value(manifest, "container"), &saved->container, verbose);
+    print_gpus(stream, &saved->cuda);
+    print_processes(stream, saved);
     print_bulk(stream, manifest);
     print_phases(stream, manifest);
     print_files(stream, snapshot_contents(snapshot), verbose);

@@ -34,6 +34,11 @@ const char *view_text(const json_t *object, const char *path, const char *fallba
     return text && *text ? text : fallback;
 }
 
+const char *view_known(const char *text)
+{
+    return text && *text ? text : "?";
+}
+
 uint64_t view_number(const json_t *object, const char *path)
 {
     json_int_t number = json_integer_value(view_value(object, path));
@@ -128,96 +133,66 @@ char *view_criu_version(const json_t *manifest)
                        (int)(number % 100));
 }
 
-const char *view_memory_path(const json_t *manifest, const json_t *process)
+static const char *find_memory_path(const struct saved_cuda *cuda, uint64_t pid)
 {
-    const json_t *list = view_array(manifest, "cuda.processes");
-
-    if (!json_is_true(json_object_get(process, "cuda")))
-        return NULL;
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *entry = json_array_get(list, i);
-
-        if (view_number(entry, "pid") == view_number(process, "pid"))
-            return view_text(entry, "memory_path", "?");
+    for (size_t i = 0; i < cuda->process_count; i++) {
+        if (cuda->processes[i].pid == pid)
+            return view_known(cuda->processes[i].memory_path);
     }
     return "?";
 }
 
 struct forest {
-    const json_t *processes;
+    const struct description *saved;
     size_t count;
-    bool *seen;
-    struct {
-        size_t index, depth;
-    } * stack; /* has room for all processes, as each is pushed once */
-    size_t top;
+    bool seen[VIEW_PROCESSES_MAXIMUM];
+    struct view_process *next; /* the first free element of the result */
 };
-
-static json_int_t pid_at(const struct forest *forest, size_t index, const char *key)
-{
-    return json_integer_value(json_object_get(json_array_get(forest->processes, index), key));
-}
 
 static bool has_parent(const struct forest *forest, size_t index)
 {
-    json_int_t parent = pid_at(forest, index, "ppid");
+    uint64_t parent = forest->saved->processes[index].ppid;
 
     for (size_t i = 0; parent && i < forest->count; i++) {
-        if (i != index && pid_at(forest, i, "pid") == parent)
+        if (i != index && forest->saved->processes[i].pid == parent)
             return true;
     }
     return false;
 }
 
-static void push_process(struct forest *forest, size_t index, size_t depth)
+/* Each process is added once, which limits the depth. */
+static void add_subtree(struct forest *forest, size_t index, size_t depth)
 {
+    const struct saved_process *process = &forest->saved->processes[index];
+
     if (forest->seen[index])
         return;
     forest->seen[index] = true;
-    forest->stack[forest->top].index = index;
-    forest->stack[forest->top++].depth = depth;
-}
-
-static void show_subtree(struct forest *forest, size_t root,
-                         void (*show)(const json_t *process, size_t depth, void *context),
-                         void *context)
-{
-    push_process(forest, root, 0);
-    while (forest->top > 0) {
-        size_t index = forest->stack[--forest->top].index;
-        size_t depth = forest->stack[forest->top].depth;
-        json_int_t pid = pid_at(forest, index, "pid");
-
-        show(json_array_get(forest->processes, index), depth, context);
-        /* Backwards, so that the children leave the stack in the order of the manifest. */
-        for (size_t i = pid ? forest->count : 0; i > 0; i--) {
-            if (pid_at(forest, i - 1, "ppid") == pid)
-                push_process(forest, i - 1, depth + 1);
-        }
+    *forest->next++ = (struct view_process){
+        process, depth,
+        process->cuda ? find_memory_path(&forest->saved->cuda, process->pid) : NULL};
+    for (size_t i = 0; process->pid && i < forest->count; i++) {
+        if (forest->saved->processes[i].ppid == process->pid)
+            add_subtree(forest, i, depth + 1);
     }
 }
 
-size_t view_process_tree(const json_t *processes,
-                         void (*show)(const json_t *process, size_t depth, void *context),
-                         void *context)
+struct view_process *view_process_tree(const struct description *saved)
 {
-    struct forest forest = {.processes = processes, .count = json_array_size(processes)};
-
     /* The manifest is untrusted, and the time grows with the square of this number. */
-    if (forest.count > VIEW_PROCESSES_MAXIMUM)
-        forest.count = VIEW_PROCESSES_MAXIMUM;
-    forest.seen = allocate(forest.count * sizeof *forest.seen);
-    forest.stack = allocate(forest.count * sizeof *forest.stack);
-    for (size_t i = 0; i < forest.count; i++) {
+    size_t count = saved->process_count < VIEW_PROCESSES_MAXIMUM ? saved->process_count
+                                                                 : VIEW_PROCESSES_MAXIMUM;
+    struct view_process *list = allocate((count + 1) * sizeof *list);
+    struct forest forest = {.saved = saved, .count = count, .next = list};
+
+    for (size_t i = 0; i < count; i++) {
         if (!has_parent(&forest, i))
-            show_subtree(&forest, i, show, context);
+            add_subtree(&forest, i, 0);
     }
     /* Processes that are still missing refer to each other in a loop. */
-    for (size_t i = 0; i < forest.count; i++)
-        show_subtree(&forest, i, show, context);
-    free(forest.seen);
-    free(forest.stack);
-    return json_array_size(processes);
+    for (size_t i = 0; i < count; i++)
+        add_subtree(&forest, i, 0);
+    return list;
 }
 
 size_t view_bulk(const json_t *manifest, struct view_memory ret_kinds[VIEW_MEMORY_KINDS])

@@ -6,8 +6,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "format/description.h"
+
 /* The text at `path` ("source.host"), else `fallback`. Borrowed. */
 const char *view_text(const json_t *object, const char *path, const char *fallback);
+
+/* `text`, or "?" if it is NULL or empty. */
+const char *view_known(const char *text);
 
 /* 0 if the value is missing, negative or not a number. */
 uint64_t view_number(const json_t *object, const char *path);
@@ -38,15 +43,15 @@ char *view_criu_version(const json_t *manifest);
 
 enum { VIEW_PROCESSES_MAXIMUM = 4096 };
 
-/* Calls `show` for each process, parents before children, with its depth in the tree, but for no
- * more than VIEW_PROCESSES_MAXIMUM. Returns the number of processes. Accepts loops in the data. */
-size_t view_process_tree(const json_t *processes,
-                         void (*show)(const json_t *process, size_t depth, void *context),
-                         void *context);
+struct view_process {
+    const struct saved_process *process;
+    size_t depth;            /* in the tree */
+    const char *memory_path; /* how its GPU memory was saved; NULL: it does not use CUDA */
+};
 
-/* How the GPU memory of a process was saved: "direct", "staged" or "storage" (cuda/device-path.h).
- * NULL: the process does not use CUDA. Borrowed. */
-const char *view_memory_path(const json_t *manifest, const json_t *process);
+/* Returns the processes, parents before children, but no more than VIEW_PROCESSES_MAXIMUM. An
+ * element without a process ends the array, which the caller frees. Accepts loops in the data. */
+struct view_process *view_process_tree(const struct description *saved);
 
 struct view_memory {
     const char *kind; /* "shared memory" */

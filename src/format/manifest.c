@@ -325,6 +325,7 @@ int manifest_parse(const char *data, size_t length, struct manifest **ret_manife
         manifest_free(manifest);
         return r;
     }
+    manifest->saved = description_read(manifest->json);
     *ret_manifest = manifest;
     return 0;
 }
@@ -357,6 +358,7 @@ void manifest_free(struct manifest *manifest)
 {
     if (!manifest)
         return;
+    description_done(&manifest->saved);
     json_decref(manifest->json);
     free(manifest->files);
     free(manifest->directories);

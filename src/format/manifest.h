@@ -13,6 +13,7 @@
 #include "basic/cleanup.h"
 #include "basic/error.h"
 #include "copy/digest.h"
+#include "format/description.h"
 
 #define MANIFEST_CHECKSUM "xxh3-128-of-blocks" /* copy/digest.h */
 
@@ -50,6 +51,7 @@ struct manifest {
     const struct manifest_file *bulk_index; /* bulk/bulk.h; NULL in format 1 */
     const struct manifest_file **shards;    /* in the order of their numbers */
     size_t shard_count;
+    struct description saved;
 };
 
 /* Parses the contents of manifest.json. "snapshot-version": the format is unknown.

@@ -7,7 +7,6 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
-#include "basic/json-member.h"
 #include "basic/text.h"
 #include "cuda/device-map.h"
 #include "cuda/devices.h"
@@ -15,51 +14,31 @@
 #include "gpumem/paths.h"
 #include "restore/steps.h"
 
-enum { PID_LIMIT = 4194304 }; /* PID_MAX_LIMIT of the kernel */
-
-static const json_t *read_cuda_description(const struct restore *restore)
-{
-    return json_object_get(snapshot_manifest(restore->snapshot), "cuda");
-}
-
 int restore_read_gpus(struct restore *restore, struct error *error)
 {
-    const json_t *list = json_object_get(read_cuda_description(restore), "processes");
-    size_t count = json_array_size(list);
+    const struct saved_cuda *cuda = &restore->saved->cuda;
+    int r = 0;
 
     device_paths_use_all();
-    for (size_t i = 0; i < count; i++) {
-        const json_t *entry = json_array_get(list, i);
-        json_int_t pid = json_integer_value(json_object_get(entry, "pid"));
-        int r;
-
-        if (pid <= 0 || pid > PID_LIMIT || count > RESTORE_PROCESSES_MAXIMUM)
-            return error_set(error, "snapshot-manifest", EBADMSG,
-                             "The manifest has an invalid list of CUDA processes");
-        r = cuda_group_add(&restore->gpus.group, (pid_t)pid,
-                           json_string_value(json_object_get(entry, "memory_path")), error);
-        if (r < 0)
-            return r;
-    }
-    return 0;
+    for (size_t i = 0; r == 0 && i < cuda->process_count; i++)
+        r = cuda_group_add(&restore->gpus.group, (pid_t)cuda->processes[i].pid,
+                           cuda->processes[i].memory_path, error);
+    return r;
 }
 
-static size_t read_recorded_gpus(const json_t *cuda, struct cuda_gpu gpus[static CUDA_GPUS_MAX])
+static size_t read_recorded_gpus(const struct saved_cuda *cuda,
+                                 struct cuda_gpu gpus[static CUDA_GPUS_MAX])
 {
-    const json_t *list = json_object_get(cuda, "gpus");
     size_t count = 0;
 
-    for (size_t i = 0; i < json_array_size(list) && count < CUDA_GPUS_MAX; i++) {
-        const json_t *entry = json_array_get(list, i);
-        const char *uuid = json_string_value(json_object_get(entry, "uuid"));
-        const char *name = json_string_value(json_object_get(entry, "name"));
+    for (size_t i = 0; i < cuda->gpu_count && count < CUDA_GPUS_MAX; i++) {
+        const struct saved_gpu *gpu = &cuda->gpus[i];
 
-        if (!json_is_true(json_object_get(entry, "used")) || !uuid || !name)
+        if (!gpu->used || !gpu->uuid || !gpu->name)
             continue;
-        gpus[count] = (struct cuda_gpu){
-            .memory = (uint64_t)json_integer_value(json_object_get(entry, "memory"))};
-        (void)snprintf(gpus[count].uuid, sizeof gpus[count].uuid, "%s", uuid);
-        (void)snprintf(gpus[count].name, sizeof gpus[count].name, "%s", name);
+        gpus[count] = (struct cuda_gpu){.memory = gpu->memory};
+        (void)snprintf(gpus[count].uuid, sizeof gpus[count].uuid, "%s", gpu->uuid);
+        (void)snprintf(gpus[count].name, sizeof gpus[count].name, "%s", gpu->name);
         count++;
     }
     return count;
@@ -67,14 +46,13 @@ static size_t read_recorded_gpus(const json_t *cuda, struct cuda_gpu gpus[static
 
 /* Reads how much memory the processes need on each GPU. Empty for old snapshots, which don't record
  * it. */
-static size_t read_memory_needs(const json_t *cuda,
+static size_t read_memory_needs(const struct saved_cuda *cuda,
                                 struct cuda_memory_need needs[static CUDA_GPUS_MAX])
 {
-    const json_t *processes = json_object_get(cuda, "processes");
     size_t count = 0;
 
-    for (size_t i = 0; i < json_array_size(processes); i++) {
-        const json_t *list = json_object_get(json_array_get(processes, i), "device_memory");
+    for (size_t i = 0; i < cuda->process_count; i++) {
+        const json_t *list = cuda->processes[i].memory;
 
         for (size_t k = 0; k < json_array_size(list); k++) {
             const json_t *entry = json_array_get(list, k);
@@ -94,7 +72,7 @@ static size_t read_memory_needs(const json_t *cuda,
     return count;
 }
 
-static int choose_device_map(const json_t *cuda, const char *wanted,
+static int choose_device_map(const struct saved_cuda *cuda, const char *wanted,
                              const struct cuda_devices *present, struct cuda_device_map *ret_map,
                              struct error *error)
 {
@@ -131,13 +109,11 @@ static int find_replacement(const json_t *gpus, const json_t *number,
 }
 
 /* Where GPUs have accessed memory of others, their replacements have to be able to. */
-static int check_peer_access(const json_t *cuda, const struct cuda_device_map *map,
+static int check_peer_access(const struct saved_cuda *cuda, const struct cuda_device_map *map,
                              const struct cuda_devices *present, struct error *error)
 {
-    const json_t *processes = json_object_get(cuda, "processes");
-
-    for (size_t i = 0; i < json_array_size(processes); i++) {
-        const json_t *objects = json_object_get(json_array_get(processes, i), "device_objects");
+    for (size_t i = 0; i < cuda->process_count; i++) {
+        const json_t *objects = cuda->processes[i].objects;
         const json_t *gpus = json_object_get(objects, "gpus");
         const json_t *access = json_object_get(objects, "access");
 
@@ -164,10 +140,10 @@ int restore_refuse_driver(const char *saved, const char *present, struct error *
 }
 
 /* Without NVIDIA's management library, a version is empty. */
-static int compare_driver(const json_t *cuda, const struct cuda_devices *present,
+static int compare_driver(const struct saved_cuda *cuda, const struct cuda_devices *present,
                           struct error *error)
 {
-    const char *saved = json_member_text(cuda, "driver");
+    const char *saved = cuda->driver;
 
     if (!*saved || !*present->driver_version || text_equal(saved, present->driver_version))
         return 0;
@@ -175,7 +151,7 @@ static int compare_driver(const json_t *cuda, const struct cuda_devices *present
 }
 
 /* Chooses GPUs and checks their free memory. Returns -ENOSPC if a GPU has too little. */
-static int choose_fitting_gpus(const json_t *cuda, const char *wanted,
+static int choose_fitting_gpus(const struct saved_cuda *cuda, const char *wanted,
                                const struct restore_gpu_limits *limits,
                                struct cuda_device_map *ret_map, struct error *error)
 {
@@ -197,7 +173,7 @@ static int choose_fitting_gpus(const json_t *cuda, const char *wanted,
                : cuda_memory_check(needs, read_memory_needs(cuda, needs), ret_map, present, error);
 }
 
-int restore_choose_gpus(const json_t *cuda, const char *wanted,
+int restore_choose_gpus(const struct saved_cuda *cuda, const char *wanted,
                         const struct restore_gpu_limits *limits, char **ret_device_map,
                         struct error *error)
 {
@@ -225,6 +201,6 @@ int restore_check_gpus(struct restore *restore, const struct restore_gpu_limits 
 {
     if (restore->gpus.group.count == 0 || restore->options->without_gpus)
         return 0;
-    return restore_choose_gpus(read_cuda_description(restore), restore->options->device_map, limits,
+    return restore_choose_gpus(&restore->saved->cuda, restore->options->device_map, limits,
                                &restore->gpus.device_map, error);
 }

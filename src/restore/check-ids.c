@@ -44,17 +44,18 @@ static int check_pid(pid_t pid, uint64_t deadline, struct error *error)
 
 /* Returns whether the process belongs to a group or session with an id of the snapshot. Such an id
  * stays in use as long as the group or session has members. */
-static bool is_in_recorded_group(const struct restore_plan *plan, const struct process *process)
+static bool is_in_recorded_group(const struct description *saved, const struct process *process)
 {
-    for (size_t i = 0; i < plan->pid_count; i++) {
-        if (process->pgid == plan->pids[i] || process->sid == plan->pids[i])
+    for (size_t i = 0; i < saved->process_count; i++) {
+        if (process->pgid == (pid_t)saved->processes[i].pid ||
+            process->sid == (pid_t)saved->processes[i].pid)
             return true;
     }
     return false;
 }
 
 /* Returns a process that still belongs to a group or session of the snapshot, or 0. */
-static pid_t find_group_member(const struct restore_plan *plan)
+static pid_t find_group_member(const struct description *saved)
 {
     CLEANUP(free_ptr) pid_t *pids = NULL;
     size_t count = 0;
@@ -65,18 +66,18 @@ static pid_t find_group_member(const struct restore_plan *plan)
     for (size_t i = 0; i < count && !found; i++) {
         struct process process = PROCESS_INIT;
 
-        if (process_read(pids[i], &process, NULL) == 0 && is_in_recorded_group(plan, &process))
+        if (process_read(pids[i], &process, NULL) == 0 && is_in_recorded_group(saved, &process))
             found = pids[i];
         process_done(&process);
     }
     return found;
 }
 
-static int check_groups(const struct restore_plan *plan, uint64_t deadline, struct error *error)
+static int check_groups(const struct description *saved, uint64_t deadline, struct error *error)
 {
     pid_t member;
 
-    while ((member = find_group_member(plan)) > 0) {
+    while ((member = find_group_member(saved)) > 0) {
         if (!process_is_ending(member) || clock_now_usec() >= deadline)
             return error_set(error, "pid-taken", EEXIST,
                              "Process %d is still a member of a process group or session of the "
@@ -89,20 +90,20 @@ static int check_groups(const struct restore_plan *plan, uint64_t deadline, stru
 
 int tree_restore_check_ids(const struct tree_restore *restore, struct error *error)
 {
-    const struct restore_plan *plan = &restore->common.plan;
+    const struct description *saved = restore->common.saved;
     uint64_t deadline = clock_now_usec() + (uint64_t)END_TIMEOUT_MSEC * 1000;
     int r = 0;
 
     if (restore->mode == WORKLOAD_OWN_PIDS)
         return 0;
-    if (plan->captured_mode == WORKLOAD_OWN_PIDS)
+    if (saved->own_pids)
         return error_set(
             error, "pid-taken", EEXIST,
             "The processes had their own pid namespace, and their ids (from 2 up) are in use "
             "on this machine");
-    for (size_t i = 0; r == 0 && i < plan->pid_count; i++)
-        r = check_pid(plan->pids[i], deadline, error);
+    for (size_t i = 0; r == 0 && i < saved->process_count; i++)
+        r = check_pid((pid_t)saved->processes[i].pid, deadline, error);
     if (r == 0)
-        r = check_groups(plan, deadline, error);
+        r = check_groups(saved, deadline, error);
     return r;
 }

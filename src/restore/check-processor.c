@@ -13,10 +13,8 @@
 #include "proc/processor.h"
 #include "restore/steps.h"
 
-static int check_architecture(const json_t *manifest, struct error *error)
+static int check_architecture(const char *recorded, struct error *error)
 {
-    const char *recorded =
-        json_string_value(json_object_get(json_object_get(manifest, "source"), "architecture"));
     struct utsname system;
 
     if (uname(&system) < 0 || text_equal(recorded, system.machine))
@@ -26,10 +24,9 @@ static int check_architecture(const json_t *manifest, struct error *error)
                      recorded ? recorded : "an unknown processor", system.machine);
 }
 
-static int check_features(const json_t *manifest, struct error *error)
+/* `needed` is NULL if the snapshot is older than this check. */
+static int check_features(const char *needed, struct error *error)
 {
-    const char *needed = /* NULL: the snapshot is older than this check */
-        json_string_value(json_object_get(json_object_get(manifest, "source"), "cpu_features"));
     CLEANUP(free_ptr) char *information = NULL;
     CLEANUP(free_ptr) char *present = NULL;
     CLEANUP(free_ptr) char *missing = NULL;
@@ -60,11 +57,10 @@ static bool has_amx(void)
 
 int restore_check_processor(const struct restore *restore, struct error *error)
 {
-    const json_t *manifest = snapshot_manifest(restore->snapshot);
-    int r = check_architecture(manifest, error);
+    int r = check_architecture(restore->saved->architecture, error);
 
     if (r == 0)
-        r = check_features(manifest, error);
+        r = check_features(restore->saved->cpu_features, error);
     /* AMX is not among the compared features. It is only needed if a process has asked for it, and
      * then the snapshot has this file. */
     if (r < 0 ||

@@ -15,22 +15,19 @@
 static int read_targets(const struct restore *restore, struct restore_device_memory *memory,
                         struct error *error)
 {
-    const json_t *cuda = json_object_get(snapshot_manifest(restore->snapshot), "cuda");
-    const json_t *list = json_object_get(cuda, "processes");
-    size_t count = json_array_size(list);
+    size_t count = restore->saved->cuda.process_count;
     int r = 0;
 
     memory->targets = allocate((count + 1) * sizeof *memory->targets);
     memory->pids = allocate((count + 1) * sizeof *memory->pids);
     for (size_t i = 0; r == 0 && i < count; i++) {
-        const json_t *process = json_array_get(list, i);
+        const struct saved_cuda_process *process = &restore->saved->cuda.processes[i];
         struct device_target *target = &memory->targets[memory->count];
 
         if (!device_path_at(restore->gpus.group.processes[i].path)->hands_over)
             continue;
-        target->inner = (pid_t)json_integer_value(json_object_get(process, "pid"));
-        r = device_objects_from_json(json_object_get(process, "device_objects"), &target->objects,
-                                     error);
+        target->inner = (pid_t)process->pid;
+        r = device_objects_from_json(process->objects, &target->objects, error);
         memory->count += r == 0;
     }
     return r;

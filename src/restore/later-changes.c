@@ -28,7 +28,7 @@ static bool has_later_changes(const struct tree_restore *restore, const char *na
     const char *state = restore->common.options->state;
     struct workload workload = WORKLOAD_INIT;
     bool later = !workload_alive(state, name) && workload_load(state, name, &workload, NULL) == 0 &&
-                 !workload.saved && json_equal(workload.command, restore->common.plan.command) &&
+                 !workload.saved && json_equal(workload.command, restore->common.saved->command) &&
                  !has_ended_before(state, name, snapshot_created(restore->common.snapshot));
 
     workload_done(&workload);
@@ -37,7 +37,7 @@ static bool has_later_changes(const struct tree_restore *restore, const char *na
 
 void tree_restore_report_later_changes(const struct tree_restore *restore)
 {
-    const char *names[] = {restore->common.plan.name, restore->request->name};
+    const char *names[] = {restore->common.saved->name, restore->request->name};
 
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         CLEANUP(free_ptr) char *note = NULL;

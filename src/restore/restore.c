@@ -9,9 +9,9 @@ static int check_kind_of_snapshot(const struct restore *restore, struct error *e
 {
     const char *id = snapshot_id(restore->snapshot);
 
-    if (restore->plan.container && !restore->ops->is_container)
+    if (restore->saved->is_container && !restore->ops->is_container)
         return error_set(error, "needs-container", 0, "Snapshot %s was taken of a container", id);
-    if (!restore->plan.container && restore->ops->is_container)
+    if (!restore->saved->is_container && restore->ops->is_container)
         return error_set(error, "not-a-container", 0, "Snapshot %s was not taken of a container",
                          id);
     return 0;

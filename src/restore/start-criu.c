@@ -10,15 +10,15 @@
 #include "criu/launch.h"
 #include "restore/tree.h"
 
-/* Returns the descriptors that replace the external files, in the order of the plan. CRIU's request
- * has the keys in the same order. */
-static int *open_replacements(const struct restore_plan *plan, const struct supervisor_stdio *stdio,
+/* Returns the descriptors that replace the external files, in the order of the manifest. CRIU's
+ * request has the keys in the same order. */
+static int *open_replacements(const struct description *saved, const struct supervisor_stdio *stdio,
                               int null)
 {
-    int *fds = allocate((plan->replacement_count + 1) * sizeof *fds);
+    int *fds = allocate((saved->replacement_count + 1) * sizeof *fds);
 
-    for (size_t i = 0; i < plan->replacement_count; i++) {
-        const struct replacement *replacement = &plan->replacements[i];
+    for (size_t i = 0; i < saved->replacement_count; i++) {
+        const struct replacement *replacement = &saved->replacements[i];
 
         if (replacement->terminal)
             fds[i] = stdio->terminal;
@@ -34,7 +34,7 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
     const struct tree_restore *restore = context;
     const struct restore *common = &restore->common;
     CLEANUP(close_fd) int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    CLEANUP(free_ptr) int *fds = open_replacements(&common->plan, stdio, null);
+    CLEANUP(free_ptr) int *fds = open_replacements(common->saved, stdio, null);
     CLEANUP(free_ptr) char *inside = NULL;
     struct criu_launch launch = {
         .binary = common->criu.path,
@@ -44,9 +44,9 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
         .kernel_cache = common->criu.kernel_cache,
         .plugin_socket = common->gpus.plugin,
         .messages = -1,
-        .personality = common->plan.personality,
+        .personality = common->saved->personality,
         .inherited = fds,
-        .inherited_count = common->plan.replacement_count,
+        .inherited_count = common->saved->replacement_count,
         .lock = common->lock,
         .least_pid = restore->mode == WORKLOAD_OWN_PIDS ? common->helpers_after : 0,
     };

@@ -69,8 +69,11 @@ int restore_open(struct restore *restore, struct error *error)
             return r;
     }
     restore->read_ahead = snapshot_read_ahead(restore->snapshot);
-    r = restore_plan_read(snapshot_manifest(restore->snapshot), &restore->plan, error);
-    return r < 0 ? r : restore_read_gpus(restore, error);
+    restore->saved = &snapshot_contents(restore->snapshot)->saved;
+    if (restore->saved->invalid)
+        return error_set(error, "snapshot-manifest", EBADMSG, "The manifest has an invalid %s",
+                         restore->saved->invalid);
+    return restore_read_gpus(restore, error);
 }
 
 static int choose_helper_ids(struct restore *restore, struct error *error)
@@ -90,14 +93,6 @@ static int choose_helper_ids(struct restore *restore, struct error *error)
     return criu_images_free_ids(restore->images, end, HELPERS, &restore->helpers_after, error);
 }
 
-static int fix_timers(const struct restore *restore, struct error *error)
-{
-    const json_t *source = json_object_get(snapshot_manifest(restore->snapshot), "source");
-
-    return criu_images_fix_timers(
-        restore->images, (time_t)json_integer_value(json_object_get(source, "date")), error);
-}
-
 /* Adapts the copy of CRIU's images before CRIU reads it: state that threads get at the end,
  * reserved address space, forked pages, files that several processes share, and sessions of daemons
  * (criu/images/). */
@@ -114,7 +109,7 @@ int restore_prepare_images(struct restore *restore, int user_namespace, struct e
         file_open_beneath(snapshot_directory(restore->snapshot), "criu", O_RDONLY | O_DIRECTORY, 0);
     if (restore->images < 0)
         return error_set(error, "snapshot-read", restore->images, "Can't open the images");
-    r = criu_images_defer_state(restore->images, restore->plan.container != NULL, &reserves, error);
+    r = criu_images_defer_state(restore->images, restore->saved->is_container, &reserves, error);
     if (r == 0 && reserves)
         r = restore_reserve_memory(restore, error);
     if (r == 0)
@@ -126,11 +121,11 @@ int restore_prepare_images(struct restore *restore, int user_namespace, struct e
     /* Other restores of this snapshot on this machine wait for each other (restore_lock_images()).
      * Containers may share a volume across machines. */
     if (r == 0)
-        r = criu_images_rename_deleted(restore->images, restore->plan.container != NULL, error);
+        r = criu_images_rename_deleted(restore->images, restore->saved->is_container, error);
     if (r == 0)
         r = choose_helper_ids(restore, error); /* when no more processes are added */
     if (r == 0)
-        r = fix_timers(restore, error);
+        r = criu_images_fix_timers(restore->images, restore->saved->date, error);
     if (r < 0)
         return r;
     return logs_open(options->logs ? options->logs : options->state, label, user_namespace,
@@ -183,23 +178,24 @@ int restore_choose_tcp(struct restore *restore, struct error *error)
 {
     const struct restore_options *options = restore->options;
 
-    if (options->tcp_given && options->tcp == TCP_KEEP && restore->plan.tcp == TCP_CLOSE)
+    if (options->tcp_given && options->tcp == TCP_KEEP && restore->saved->closed_tcp)
         return error_set(error, "tcp-not-saved", EOPNOTSUPP,
                          "Can't keep the TCP connections of snapshot %s",
                          snapshot_id(restore->snapshot));
-    if (options->tcp_given)
-        restore->plan.tcp = options->tcp;
+    restore->tcp = options->tcp_given           ? options->tcp
+                   : restore->saved->closed_tcp ? TCP_CLOSE
+                                                : TCP_KEEP;
     return 0;
 }
 
 int restore_request_processes(const struct restore *restore, struct criu_session *session,
                               struct error *error)
 {
-    size_t count = restore->plan.replacement_count;
+    size_t count = restore->saved->replacement_count;
     CLEANUP(free_ptr) const char **keys = allocate((count + 1) * sizeof *keys);
     const struct criu_restore request = {
-        .shell_job = restore->plan.shell_job,
-        .tcp = restore->plan.tcp,
+        .shell_job = restore->saved->shell_job,
+        .tcp = restore->tcp,
         .inherited = keys,
         .inherited_count = count,
         .log_level = restore->options->log_level,
@@ -207,7 +203,7 @@ int restore_request_processes(const struct restore *restore, struct criu_session
     int r;
 
     for (size_t i = 0; i < count; i++)
-        keys[i] = restore->plan.replacements[i].key;
+        keys[i] = restore->saved->replacements[i].key;
     r = criu_session_restore(session, &request, error);
     if (r == 0)
         r = restore_load_forked_pages(restore, session, error);
@@ -231,7 +227,7 @@ static int finish_verification(struct restore *restore, struct error *error)
 int restore_read_tree(const struct restore *restore, struct process_tree *ret_tree,
                       struct error *error)
 {
-    pid_t root = restore->namespace_pid ? restore->namespace_pid : restore->plan.root;
+    pid_t root = restore->namespace_pid ? restore->namespace_pid : restore->saved->root;
 
     return process_tree_read(root, ret_tree, error);
 }
@@ -337,7 +333,6 @@ void restore_done(struct restore *restore)
     close_fd(&restore->gpus.plugin);
     free(restore->gpus.plugins);
     free(restore->gpus.device_map);
-    restore_plan_done(&restore->plan);
     criu_names_free(restore->directories);
     kept_files_done(&restore->kept);
     snapshot_free(restore->snapshot);

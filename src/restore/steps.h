@@ -7,6 +7,7 @@
 #include "criu/images/forked-pages.h"
 #include "criu/session.h"
 #include "cuda/worker/group.h"
+#include "format/manifest.h"
 #include "group/session.h"
 #include "proc/tree.h"
 #include "restore/device-memory.h"
@@ -17,38 +18,6 @@
 #include "state/kept-files.h"
 #include "store/group.h"
 #include "workload/phases.h"
-
-enum { RESTORE_PROCESSES_MAXIMUM = 65536 };
-
-/* The replacement of an external file, whose other end was outside the source. */
-struct replacement {
-    const char *key; /* CRIU's key of the file, borrowed from the manifest */
-    bool terminal;
-    bool writes;
-    int stdio; /* the standard descriptor (0 to 2) that it was; -1: none */
-};
-
-/* What a restore needs from the manifest, checked. */
-struct restore_plan {
-    enum workload_mode captured_mode;
-    /* description of the source container; NULL: the source was no container */
-    const json_t *container;
-    bool system_v; /* the images have the source's IPC namespace */
-    pid_t root, main;
-    bool shell_job;
-    unsigned personality;
-    bool private_shm;
-    enum tcp_policy tcp;
-    enum stdio_kind stdio;
-    const char *name;      /* borrowed */
-    const json_t *command; /* borrowed */
-    pid_t *pids;           /* pids of all processes */
-    size_t pid_count;
-    struct replacement *replacements;
-    size_t replacement_count;
-    bool needs_terminal, needs_pipe;
-    unsigned terminal; /* its number in the source */
-};
 
 struct restore_gpus {
     struct cuda_group group; /* processes of the snapshot with CUDA state */
@@ -95,7 +64,8 @@ struct restore {
     const struct restore_options *options;
     struct phases phases;
     struct snapshot *snapshot;
-    struct restore_plan plan;
+    const struct description *saved; /* in `snapshot` */
+    enum tcp_policy tcp;
     struct group *group; /* NULL: no other snapshots are restored together with this one */
     struct group_record group_record;
     struct verification *verification; /* verifies the bulk files while CRIU works */
@@ -166,7 +136,7 @@ int restore_check_locks(const struct restore *restore, const struct restore_pres
                         struct error *error);
 
 /* Reads which processes have CUDA state, and the paths by which their device memory is restored
- * (check-gpus.c). Errors: "snapshot-manifest", "cuda-path-unknown". */
+ * (check-gpus.c). Error: "cuda-path-unknown". */
 int restore_read_gpus(struct restore *restore, struct error *error);
 
 /* The container that gets the processes (cuda_devices_limit()). */
@@ -186,9 +156,9 @@ int restore_refuse_driver(const char *saved, const char *present, struct error *
 int restore_check_gpus(struct restore *restore, const struct restore_gpu_limits *limits,
                        struct error *error);
 
-/* Does the same for the member "cuda" of any manifest. `wanted` is a requested device map, or NULL.
+/* Does the same for any description. `wanted` is a requested device map, or NULL.
  * `ret_device_map` is NULL for the same GPUs as before; the caller frees it. */
-int restore_choose_gpus(const json_t *cuda, const char *wanted,
+int restore_choose_gpus(const struct saved_cuda *cuda, const char *wanted,
                         const struct restore_gpu_limits *limits, char **ret_device_map,
                         struct error *error);
 
@@ -215,7 +185,7 @@ int restore_lock_images(struct restore *restore, struct error *error);
 int restore_request_processes(const struct restore *restore, struct criu_session *session,
                               struct error *error);
 
-/* Replaces the plan's policy for TCP connections with that of the options, if they have one. Error:
+/* Chooses the policy for TCP connections: that of the options, or else of the snapshot. Error:
  * "tcp-not-saved". */
 int restore_choose_tcp(struct restore *restore, struct error *error);
 
@@ -261,11 +231,6 @@ void restore_explain_failure(const struct restore *restore, struct error *error)
 
 /* Keeps CRIU's logs after a failure, and adds their path to the message (logs.c). */
 void restore_keep_logs(const struct restore *restore, struct error *error);
-
-/* Reads the plan from the manifest (plan.c). The caller frees it with restore_plan_done(). Error:
- * "snapshot-manifest". */
-int restore_plan_read(const json_t *manifest, struct restore_plan *ret_plan, struct error *error);
-void restore_plan_done(struct restore_plan *plan);
 
 /* Frees the addresses of saved connections in this network namespace (criu/sockets/orphans.h). */
 void restore_abort_orphaned_connections(const struct restore *restore);

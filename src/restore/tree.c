@@ -20,16 +20,16 @@
 #include "workload/start.h"
 
 static enum workload_mode choose_mode(const struct restore_request *request,
-                                      const struct restore_plan *plan)
+                                      const struct description *saved)
 {
-    if (request->pids == RESTORE_PIDS_NEW)
-        return WORKLOAD_OWN_PIDS;
-    return request->pids == RESTORE_PIDS_SAME ? WORKLOAD_HOST_PIDS : plan->captured_mode;
+    if (request->pids == RESTORE_PIDS_DEFAULT)
+        return saved->own_pids ? WORKLOAD_OWN_PIDS : WORKLOAD_HOST_PIDS;
+    return request->pids == RESTORE_PIDS_NEW ? WORKLOAD_OWN_PIDS : WORKLOAD_HOST_PIDS;
 }
 
 static bool has_own_shm(const struct tree_restore *restore)
 {
-    return restore->mode == WORKLOAD_OWN_PIDS && restore->common.plan.private_shm;
+    return restore->mode == WORKLOAD_OWN_PIDS && restore->common.saved->private_shm;
 }
 
 /* A /dev/shm of the workload's own does not exist yet. */
@@ -49,7 +49,7 @@ static int check_machine(struct restore *common, struct error *error)
     if (restore->request->own_network && json_array_size(common->group_record.connections) > 0)
         return error_set(error, "group-mismatch", 0,
                          "A member with a network of its own can't reach the others");
-    restore->mode = choose_mode(restore->request, &common->plan);
+    restore->mode = choose_mode(restore->request, common->saved);
     common->present = (struct restore_present_files){restore->machine, is_file_of_machine, restore};
     r = restore_check_processor(common, error);
     if (r == 0)
@@ -75,7 +75,7 @@ static int check_tree(struct restore *common, struct error *error)
 /* A user who gives no name expects to find the workload under its old one. */
 static void report_other_name(const struct tree_restore *restore)
 {
-    const char *expected = restore->common.plan.name;
+    const char *expected = restore->common.saved->name;
     CLEANUP(free_ptr) char *note = NULL;
 
     if (restore->request->name || text_equal(restore->name, expected))
@@ -91,7 +91,7 @@ static void report_pipe(const struct tree_restore *restore)
 {
     CLEANUP(free_ptr) char *note = NULL;
 
-    if (!restore->common.plan.needs_pipe)
+    if (!restore->common.saved->needs_pipe)
         return;
     note = text_format("What '%s' writes to a pipe now goes to its log: `snapshotctl logs %s` "
                        "[pipe-outside]",
@@ -108,7 +108,7 @@ enum { NAME_TRIES = 40, NAME_PAUSE_MSEC = 50 };
 static char *choose_name(const struct tree_restore *restore, const struct workload_origin *origin)
 {
     const char *state = restore->common.options->state;
-    const char *former = restore->common.plan.name;
+    const char *former = restore->common.saved->name;
     char *saved = workload_find_saved(state, origin);
 
     if (!saved)
@@ -169,7 +169,7 @@ static int load_shared_memory(struct tree_restore *restore, struct error *error)
 {
     const struct restore *common = &restore->common;
 
-    if (!common->plan.private_shm || !shared_memory_is_saved(common->snapshot))
+    if (!common->saved->private_shm || !shared_memory_is_saved(common->snapshot))
         return 0;
     if (restore->mode != WORKLOAD_OWN_PIDS)
         return error_set(error, "shm-load", 0,
@@ -247,7 +247,7 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
                             struct error *error)
 {
     struct tree_restore *restore = (struct tree_restore *)common;
-    const struct restore_plan *plan = &restore->common.plan;
+    const struct description *saved = restore->common.saved;
     const struct restore_options *options = restore->common.options;
     CLEANUP(free_ptr) char *log_path = workload_path(options->state, restore->name, "log");
     CLEANUP(close_fd) int receiver = -1;
@@ -260,9 +260,9 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
         .private_shm = has_own_shm(restore),
         .shm = restore->shm >= 0 ? &restore->shm : NULL,
         .own_network = restore->request->own_network,
-        .stdio = plan->needs_terminal ? STDIO_PTY : STDIO_LOG,
-        .terminal = plan->terminal,
-        .needs_pipe = plan->needs_pipe,
+        .stdio = saved->needs_terminal ? STDIO_PTY : STDIO_LOG,
+        .terminal = saved->terminal,
+        .needs_pipe = saved->needs_pipe,
         .log_path = log_path,
         .directory = restore->directory,
         .lock = restore->lock,
@@ -299,15 +299,15 @@ static int tree_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
 
 static void describe_restored_workload(struct tree_restore *restore)
 {
-    const struct restore_plan *plan = &restore->common.plan;
+    const struct description *saved = restore->common.saved;
     const struct snapshot *snapshot = restore->common.snapshot;
 
     restore->workload = (struct workload){
         .name = text_copy(restore->name),
         .mode = restore->mode,
-        .command = json_incref((json_t *)(uintptr_t)plan->command),
+        .command = json_incref((json_t *)(uintptr_t)saved->command),
         .snapshot = text_format("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot)),
-        .stdio = text_copy(stdio_name(plan->needs_terminal ? STDIO_PTY : STDIO_LOG)),
+        .stdio = text_copy(stdio_name(saved->needs_terminal ? STDIO_PTY : STDIO_LOG)),
         .private_shm = has_own_shm(restore),
     };
 }
@@ -317,9 +317,9 @@ static int release_tree(struct restore *common, struct error *error)
 {
     struct tree_restore *restore = (struct tree_restore *)common;
     const pid_t root = restore->root;
-    const struct restore_plan *plan = &restore->common.plan;
+    const struct description *saved = restore->common.saved;
     const struct supervisor_begun begun = {.root = root,
-                                           .main = root == plan->root ? plan->main : root};
+                                           .main = root == saved->root ? saved->main : root};
     int r;
 
     describe_restored_workload(restore);

@@ -13,6 +13,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "format/description.h"
 #include "proc/cgroups.h"
 #include "proc/mounts.h"
 #include "state/enter.h"

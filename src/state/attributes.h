@@ -9,14 +9,7 @@
 #pragma once
 
 #include <stdbool.h>
-#include <sys/personality.h>
 #include <sys/types.h>
-
-/* The personality(2) flags that a restore sets again. Other flags change how memory is mapped, and
- * would change what CRIU itself maps. */
-#define PERSONALITY_CARRIED                                                               \
-    (UNAME26 | ADDR_NO_RANDOMIZE | ADDR_COMPAT_LAYOUT | STICKY_TIMEOUTS | WHOLE_SECONDS | \
-     SHORT_INODE)
 
 /* Returns the personality(2) flags that all these processes have in common and that a process can
  * safely inherit, or 0 if they differ. */

@@ -24,8 +24,9 @@ struct resume {
     struct phases phases;
     struct subject subject;
     json_t *record;
-    struct cuda_group group; /* processes that still run */
-    char *device_map;        /* NULL: the same GPUs as before */
+    struct description saved; /* only its part on CUDA */
+    struct cuda_group group;  /* processes that still run */
+    char *device_map;         /* NULL: the same GPUs as before */
 
     /* For processes whose memory is in files. */
     struct device_target *targets;
@@ -64,6 +65,7 @@ static int read_suspension_record(struct resume *resume, struct error *error)
     size_t count = json_array_size(list);
 
     device_paths_use_all();
+    resume->saved = description_read(resume->record);
     resume->targets = allocate((count + 1) * sizeof *resume->targets);
     resume->vaults = allocate((count + 1) * sizeof *resume->vaults);
     for (size_t i = 0; i < count; i++)
@@ -237,9 +239,8 @@ static int resume_tree(struct resume *resume, struct error *error)
     if (r == 0)
         r = subject_check_runs(&resume->group, error);
     if (r == 0)
-        r = restore_choose_gpus(json_object_get(resume->record, "cuda"),
-                                resume->request->device_map, RESTORE_ALL_GPUS, &resume->device_map,
-                                error);
+        r = restore_choose_gpus(&resume->saved.cuda, resume->request->device_map, RESTORE_ALL_GPUS,
+                                &resume->device_map, error);
     if (r < 0)
         return r;
     r = restore_gpu_state(resume, error);
@@ -270,6 +271,7 @@ static void resume_done(struct resume *resume)
     free(resume->vaults);
     free(resume->targets);
     free(resume->device_map);
+    description_done(&resume->saved);
     json_decref(resume->record);
     subject_done(&resume->subject);
     phases_done(&resume->phases);

@@ -12,6 +12,7 @@
 #include "basic/cleanup.h"
 #include "basic/text.h"
 #include "container/restored.h"
+#include "format/manifest.h"
 #include "kube/object.h"
 #include "pods/template.h"
 #include "proc/process.h"
@@ -132,7 +133,7 @@ static bool only_warns(const struct operation *operation)
 int operation_check_template(void *context, const struct snapshot *snapshot, struct error *error)
 {
     struct operation *operation = context;
-    const json_t *record = kube_get(snapshot_manifest(snapshot), "container", "template");
+    const json_t *record = snapshot_contents(snapshot)->saved.container.template;
     const char *salt = template_salt(record);
     CLEANUP(free_ptr) char *reference = NULL, *differences = NULL;
     json_auto_t *own = NULL;

@@ -210,7 +210,7 @@ int target_check_images(struct container_restore *restore, struct error *error)
     const struct criu_thread *main = NULL;
     uint64_t capabilities = restore->authority.credentials.capabilities[CAPABILITIES_PERMITTED];
     int images = restore->common.images;
-    int r = criu_images_check_namespaces(images, restore->common.plan.system_v, error);
+    int r = criu_images_check_namespaces(images, restore->common.saved->container.system_v, error);
 
     if (r == 0)
         r = criu_images_check_removed(images, error);
@@ -232,7 +232,7 @@ int target_check_images(struct container_restore *restore, struct error *error)
     restore->capabilities = capabilities;
     if (r == 0)
         r = criu_images_check_files(images, capabilities, error);
-    if (r == 0 && restore->target.own_user_ids && restore->common.plan.system_v)
+    if (r == 0 && restore->target.own_user_ids && restore->common.saved->container.system_v)
         r = criu_images_check_settings(images, error);
     if (r == 0)
         r = check_deleted_files(restore, error);

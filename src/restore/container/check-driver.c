@@ -12,7 +12,6 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/json-build.h"
-#include "basic/json-member.h"
 #include "basic/name-list.h"
 #include "basic/text.h"
 #include "restore/container/target.h"
@@ -62,33 +61,25 @@ static int compare_driver_library(const struct container_view *target, const cha
  * source. The next program that uses CUDA would then find no library. */
 static bool replaces_driver_links(const struct container_restore *restore)
 {
-    const json_t *rootfs = json_object_get(restore->common.plan.container, "rootfs");
+    const struct saved_container *source = &restore->common.saved->container;
 
-    return json_is_object(rootfs) && !json_is_true(json_object_get(rootfs, "without_runtime")) &&
+    return source->rootfs.name && !source->without_runtime &&
            credentials_reach_all_files(&restore->authority.credentials);
-}
-
-static int compare_driver_libraries(const struct container_view *target, const json_t *list,
-                                    const char *member, struct error *error)
-{
-    int r = 0;
-
-    for (size_t i = 0; r == 0 && i < json_array_size(list); i++) {
-        CLEANUP(free_ptr)
-        char *path = json_read_name(json_object_get(json_array_get(list, i), member));
-
-        r = path ? compare_driver_library(target, path, error) : 0;
-    }
-    return r;
 }
 
 int target_check_driver(const struct container_restore *restore, struct error *error)
 {
     const json_t *opened = json_object_get(snapshot_manifest(restore->common.snapshot), "opened");
-    const json_t *mounts = json_object_get(restore->common.plan.container, "mounts");
-    int r = compare_driver_libraries(&restore->target, opened, "path", error);
+    const struct saved_container *source = &restore->common.saved->container;
+    int r = 0;
 
-    if (r < 0 || !replaces_driver_links(restore))
-        return r;
-    return compare_driver_libraries(&restore->target, mounts, "point", error);
+    for (size_t i = 0; r == 0 && i < json_array_size(opened); i++) {
+        CLEANUP(free_ptr)
+        char *path = json_read_name(json_object_get(json_array_get(opened, i), "path"));
+
+        r = path ? compare_driver_library(&restore->target, path, error) : 0;
+    }
+    for (size_t i = 0; r == 0 && i < source->mount_count && replaces_driver_links(restore); i++)
+        r = compare_driver_library(&restore->target, source->mounts[i].point, error);
+    return r;
 }

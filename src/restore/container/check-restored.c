@@ -29,7 +29,7 @@ int target_check_namespaces(const struct container_restore *restore, int process
                                                  NAMESPACE_CGROUP, NAMESPACE_IPC};
     static const enum namespace_kind own[] = {NAMESPACE_PID, NAMESPACE_MOUNT, NAMESPACE_IPC};
     const struct namespaces *target = &restore->target.namespaces;
-    bool own_ipc = restore->common.plan.system_v;
+    bool own_ipc = restore->common.saved->container.system_v;
     struct namespaces its, ours;
     int r = namespaces_read_at(process, &its, error);
 

@@ -50,23 +50,21 @@ static bool lacks_mapped_file(const struct container_restore *restore, const cha
  * because they differ between runtimes. */
 static int check_mounts(const struct container_restore *restore, struct error *error)
 {
-    const json_t *mounts = json_object_get(restore->common.plan.container, "mounts");
+    const struct saved_container *source = &restore->common.saved->container;
     struct buffer used = BUFFER_INIT(65536), unused = BUFFER_INIT(65536);
     int r = 0;
 
-    for (size_t i = 0; i < json_array_size(mounts); i++) {
-        const json_t *entry = json_array_get(mounts, i);
-        const char *point = json_member_text(entry, "point");
+    for (size_t i = 0; i < source->mount_count; i++) {
+        const struct saved_mount *mount = &source->mounts[i];
+        const char *point = mount->point;
 
-        if (!text_equal(json_member_text(entry, "role"), "volume") ||
-            find_mount_at(&restore->target, point))
+        if (!mount->volume || find_mount_at(&restore->target, point))
             continue;
-        if (json_is_true(json_object_get(entry, "used")) || lacks_mapped_file(restore, point)) {
+        if (mount->used || lacks_mapped_file(restore, point)) {
             append_point(&used, point);
         } else if (text_equal(point, ENTRYPOINT_DIRECTORY)) {
             continue; /* it has only served to start the source */
-        } else if (!restore->request->any_volumes &&
-                   json_is_true(json_object_get(entry, "directory")) &&
+        } else if (!restore->request->any_volumes && mount->directory &&
                    !strstr(point, "/run/secrets")) {
             append_point(&unused, point);
         } else {
@@ -91,8 +89,8 @@ static int check_stdio(const struct container_restore *restore, struct error *er
 {
     struct stat st;
 
-    for (size_t i = 0; i < restore->common.plan.replacement_count; i++) {
-        const struct replacement *replacement = &restore->common.plan.replacements[i];
+    for (size_t i = 0; i < restore->common.saved->replacement_count; i++) {
+        const struct replacement *replacement = &restore->common.saved->replacements[i];
         CLEANUP(free_ptr) char *path = text_format("fd/%d", replacement->stdio);
 
         if (!replacement->terminal)

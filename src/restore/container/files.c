@@ -14,7 +14,6 @@
 
 #include "basic/cleanup.h"
 #include "basic/fault.h"
-#include "basic/json-member.h"
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "restore/container/target.h"
@@ -57,15 +56,15 @@ static void report_skipped_files(const struct container_restore *restore, const 
 
 int target_apply_rootfs(const struct container_restore *restore, struct error *error)
 {
-    const json_t *rootfs = json_object_get(restore->common.plan.container, "rootfs");
+    const char *name = restore->common.saved->container.rootfs.name;
     const struct rootfs_apply_options options = target_apply_options(restore);
     struct rootfs_summary summary;
     CLEANUP(close_fd) int archive = -1;
     int r = fault_point("restore-rootfs", error);
 
-    if (r < 0 || !json_is_object(rootfs))
+    if (r < 0 || !name)
         return r;
-    archive = r = open_archive(restore, json_member_text(rootfs, "archive"), error);
+    archive = r = open_archive(restore, name, error);
     if (r < 0)
         return r;
     r = rootfs_apply(archive, restore->target.root, &options, &summary, error);
@@ -119,14 +118,12 @@ static int make_tmpfs(const char *super_options, const char *label)
 
 /* Returns the target's own tmpfs at the same path, or NULL. */
 static const struct mount *find_own_tmpfs(const struct container_restore *restore,
-                                          const json_t *entry)
+                                          const struct saved_archive *entry)
 {
-    const char *point = json_member_text(entry, "point");
-
     for (size_t i = 0; i < restore->target.mounts.count; i++) {
         const struct mount *mount = &restore->target.mounts.mounts[i];
 
-        if (text_equal(mount->point, point) && restore->target.roles[i] == MOUNT_MEMORY)
+        if (text_equal(mount->point, entry->point) && restore->target.roles[i] == MOUNT_MEMORY)
             return mount;
     }
     return NULL;
@@ -201,13 +198,13 @@ static int copy_own_tmpfs(const struct container_restore *restore, const struct 
     return r < 0 ? r : tree_apply(archive, directory, &options, NULL, error);
 }
 
-static int fill_tmpfs(const struct container_restore *restore, const json_t *entry, int mount,
-                      struct error *error)
+static int fill_tmpfs(const struct container_restore *restore, const struct saved_archive *entry,
+                      int mount, struct error *error)
 {
     const struct rootfs_apply_options options = target_apply_options(restore);
     const struct mount *own = find_own_tmpfs(restore, entry);
     CLEANUP(close_fd)
-    int archive = open_archive(restore, json_member_text(entry, "archive"), error);
+    int archive = open_archive(restore, entry->name, error);
     CLEANUP(close_fd) int directory = openat(mount, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct rootfs_summary summary;
     int r = archive < 0 ? archive : 0;
@@ -221,28 +218,26 @@ static int fill_tmpfs(const struct container_restore *restore, const json_t *ent
     if (r == 0)
         r = tree_apply(archive, directory, &options, &summary, error);
     if (r == 0)
-        report_skipped_files(restore, json_member_text(entry, "point"), &summary);
-    return r < 0 ? error_wrap(error, r, "Can't restore the tmpfs on %s",
-                              json_member_text(entry, "point"))
-                 : 0;
+        report_skipped_files(restore, entry->point, &summary);
+    return r < 0 ? error_wrap(error, r, "Can't restore the tmpfs on %s", entry->point) : 0;
 }
 
 int target_fill_mounts(const struct container_restore *restore, const int *mounts,
                        struct error *error)
 {
-    const json_t *memory = json_object_get(restore->common.plan.container, "memory");
     int r = 0;
 
-    for (size_t i = 0; r == 0 && i < json_array_size(memory); i++)
-        r = fill_tmpfs(restore, json_array_get(memory, i), mounts[i], error);
+    for (size_t i = 0; r == 0 && i < restore->tmpfs_count; i++)
+        r = fill_tmpfs(restore, &restore->tmpfs[i], mounts[i], error);
     return r;
 }
 
-static int make_tmpfs_mount(const struct container_restore *restore, const json_t *entry,
-                            struct target_mount *ret_mount, struct error *error)
+static int make_tmpfs_mount(const struct container_restore *restore,
+                            const struct saved_archive *entry, struct target_mount *ret_mount,
+                            struct error *error)
 {
     const struct mount *own = find_own_tmpfs(restore, entry);
-    const char *point = json_member_text(entry, "point");
+    const char *point = entry->point;
     CLEANUP(free_ptr) char *label = target_mount_label(&restore->target.mounts, own);
     int mount, r;
 
@@ -252,7 +247,7 @@ static int make_tmpfs_mount(const struct container_restore *restore, const json_
     r = own ? 0 : check_new_tmpfs(restore, point, error);
     if (r < 0)
         return r;
-    mount = make_tmpfs(own ? own->super_options : json_member_text(entry, "super_options"), label);
+    mount = make_tmpfs(own ? own->super_options : entry->super_options, label);
     if (mount < 0)
         return error_set(error, "shm-load", mount, "Can't create a tmpfs for %s", point);
     *ret_mount = (struct target_mount){.fd = mount, .point = point};
@@ -261,13 +256,14 @@ static int make_tmpfs_mount(const struct container_restore *restore, const json_
 
 /* The limits and flags of the target's own tmpfs apply. A new one never allows setuid programs or
  * devices. */
-static int set_tmpfs_flags(const struct container_restore *restore, const json_t *entry,
-                           const struct target_mount *mount, struct error *error)
+static int set_tmpfs_flags(const struct container_restore *restore,
+                           const struct saved_archive *entry, const struct target_mount *mount,
+                           struct error *error)
 {
     const struct mount *own = find_own_tmpfs(restore, entry);
-    const uint64_t attributes = own ? mount_attributes(own->options)
-                                    : mount_attributes(json_member_text(entry, "options")) |
-                                          MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
+    const uint64_t attributes =
+        own ? mount_attributes(own->options)
+            : mount_attributes(entry->options) | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
     int r = mount_add_attributes(mount->fd, attributes, -1, 0);
 
     return r < 0 ? error_set(error, "shm-load", r, "Can't set the flags of %s", mount->point) : 0;
@@ -276,20 +272,19 @@ static int set_tmpfs_flags(const struct container_restore *restore, const json_t
 int target_make_mounts(const struct container_restore *restore, struct target_mounts *mounts,
                        struct error *error)
 {
-    const json_t *memory = json_object_get(restore->common.plan.container, "memory");
     int r = fault_point("restore-memory", error);
 
-    if (r == 0 && json_array_size(memory) > TARGET_MOUNTS_MAXIMUM)
+    if (r == 0 && restore->tmpfs_count > TARGET_MOUNTS_MAXIMUM)
         r = error_set(error, "snapshot-manifest", EINVAL, "Too many tmpfs mounts");
-    for (size_t i = 0; r == 0 && i < json_array_size(memory); i++) {
-        r = make_tmpfs_mount(restore, json_array_get(memory, i), &mounts->list[i], error);
+    for (size_t i = 0; r == 0 && i < restore->tmpfs_count; i++) {
+        r = make_tmpfs_mount(restore, &restore->tmpfs[i], &mounts->list[i], error);
         mounts->count += r == 0;
     }
     if (r == 0)
         r = target_launcher_fill(restore, mounts, error);
     /* The flags come last, because a read-only mount could not be filled. */
     for (size_t i = 0; r == 0 && i < mounts->count; i++)
-        r = set_tmpfs_flags(restore, json_array_get(memory, i), &mounts->list[i], error);
+        r = set_tmpfs_flags(restore, &restore->tmpfs[i], &mounts->list[i], error);
     return r;
 }
 

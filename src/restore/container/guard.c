@@ -23,7 +23,6 @@
 #include "basic/file.h"
 #include "basic/interrupt.h"
 #include "basic/ipc.h"
-#include "basic/json-member.h"
 #include "proc/ending.h"
 #include "restore/container/target.h"
 #include "rootfs/undo.h"
@@ -212,9 +211,8 @@ static int run_guard(int socket, void *context)
 static int open_archives(struct guard *guard, struct error *error)
 {
     const struct restore *common = &guard->restore->common;
-    const json_t *rootfs = json_object_get(common->plan.container, "rootfs");
     const char *const names[ARCHIVE_COUNT] = {
-        [ARCHIVE_ROOTFS] = json_is_object(rootfs) ? json_member_text(rootfs, "archive") : NULL,
+        [ARCHIVE_ROOTFS] = common->saved->container.rootfs.name,
         [ARCHIVE_FILES] = KEPT_FILES_ARCHIVE,
         [ARCHIVE_DIRECTORIES] = KEPT_DIRECTORIES_ARCHIVE,
     };

@@ -91,7 +91,7 @@ static char *describe_rights(const struct container_restore *restore)
     capabilities |= restore->capabilities & UINT64_C(1) << CAP_NET_BIND_SERVICE;
     /* System V objects get a new IPC namespace, so this capability gives no access to those of
      * others. */
-    if (restore->common.plan.system_v)
+    if (restore->common.saved->container.system_v)
         capabilities |= UINT64_C(1) << CAP_IPC_OWNER;
     (void)buffer_printf(&text, "%u %u %" PRIx64, own->users[EFFECTIVE], own->groups[EFFECTIVE],
                         capabilities);
@@ -105,6 +105,9 @@ static char *describe_rights(const struct container_restore *restore)
 static json_t *criu_plan(const struct container_restore *restore, struct passed_fds *passed,
                          const int *inherited, const char *inside)
 {
+    /* The snapshot may be malicious, so CRIU's own memory must not be at predictable addresses. */
+    const unsigned personality =
+        restore->common.saved->personality & ~(unsigned)(ADDR_NO_RANDOMIZE | ADDR_COMPAT_LAYOUT);
     CLEANUP(free_ptr) char *rights = describe_rights(restore);
 
     return json_build(
@@ -113,8 +116,8 @@ static json_t *criu_plan(const struct container_restore *restore, struct passed_
         pass_fd(passed, restore->common.images), "work", pass_fd(passed, restore->common.logs),
         "plugin", pass_fd(passed, restore->common.gpus.plugin), "users",
         pass_fd(passed, restore->user_namespace), "inherited",
-        fd_list(passed, inherited, restore->common.plan.replacement_count), "personality",
-        (int)restore->common.plan.personality, "least_pid", (int)restore->common.helpers_after);
+        fd_list(passed, inherited, restore->common.saved->replacement_count), "personality",
+        (int)personality, "least_pid", (int)restore->common.helpers_after);
 }
 
 /* Writes the plan to a memory file and returns its descriptor. */
@@ -189,8 +192,8 @@ static int start_with_plan(struct container_restore *restore, const int *inherit
     whole =
         json_build("{so so so so so so so}", "process", pass_fd(&passed, restore->target.process),
                    "holder", pass_fd(&passed, restore->stopper.socket), "namespaces",
-                   namespace_names(&restore->target, restore->common.plan.system_v), "mounts",
-                   mount_list(&passed, &restore->mounts), "criu",
+                   namespace_names(&restore->target, restore->common.saved->container.system_v),
+                   "mounts", mount_list(&passed, &restore->mounts), "criu",
                    criu_plan(restore, &passed, inherited, inside), "carrier",
                    pass_fd(&passed, restore->criu_sender), "control", pass_fd(&passed, control));
     plan_fd = r = write_plan(whole, error);

@@ -105,8 +105,7 @@ DEFINE_CLEANUP(free_addresses, struct addresses *, addresses_free)
 
 static void pair_addresses(const struct container_restore *restore, struct addresses *all)
 {
-    size_t from_count =
-        parse_list(json_object_get(restore->common.plan.container, "addresses"), all->from);
+    size_t from_count = parse_list(restore->common.saved->container.addresses, all->from);
     size_t to_count = parse_list(restore->target.addresses, all->to);
 
     for (size_t i = 0; i < from_count; i++) {

@@ -16,7 +16,6 @@
 #include "basic/cleanup.h"
 #include "basic/fault.h"
 #include "basic/file.h"
-#include "basic/json-member.h"
 #include "basic/lock.h"
 #include "basic/text.h"
 #include "bulk/bulk.h"
@@ -31,10 +30,8 @@
 #include "restore/files.h"
 #include "rootfs/ids.h"
 
-static bool is_known_to_differ(const json_t *source, const char *key, const char *target)
+static bool is_known_to_differ(const char *had, const char *target)
 {
-    const char *had = json_string_value(json_object_get(source, key));
-
     return had && target && !text_equal(had, target);
 }
 
@@ -43,11 +40,11 @@ static bool is_known_to_differ(const json_t *source, const char *key, const char
 static int check_image(const struct container_restore *restore, struct error *error)
 {
     const struct container_restore_request *request = restore->request;
-    const json_t *source = restore->common.plan.container;
-    const char *name = json_string_value(json_object_get(source, "image"));
+    const struct saved_container *source = &restore->common.saved->container;
+    const char *name = source->image;
 
-    if (request->any_image || (!is_known_to_differ(source, "image_digest", request->image_digest) &&
-                               !is_known_to_differ(source, "image_id", request->image_id)))
+    if (request->any_image || (!is_known_to_differ(source->image_digest, request->image_digest) &&
+                               !is_known_to_differ(source->image_id, request->image_id)))
         return 0;
     if (!name || !request->image || text_equal(name, request->image))
         return error_set(error, "target-image", EINVAL,
@@ -142,16 +139,13 @@ static int wait_for_others(const struct container_restore *restore, struct error
 /* Snapshots of earlier versions contain the tmpfs of NVIDIA's toolkit. The target has its own. */
 static void forget_toolkit_tmpfs(struct container_restore *restore)
 {
-    const json_t *saved = json_object_get(restore->common.plan.container, "memory");
-    json_t *memory = json_array();
+    const struct saved_container *saved = &restore->common.saved->container;
 
-    for (size_t i = 0; i < json_array_size(saved); i++) {
-        if (!container_is_toolkit_tmpfs(json_member_text(json_array_get(saved, i), "point")))
-            (void)json_array_append(memory, json_array_get(saved, i));
+    restore->tmpfs = allocate((saved->tmpfs_count + 1) * sizeof *restore->tmpfs);
+    for (size_t i = 0; i < saved->tmpfs_count; i++) {
+        if (!container_is_toolkit_tmpfs(saved->tmpfs[i].point))
+            restore->tmpfs[restore->tmpfs_count++] = saved->tmpfs[i];
     }
-    restore->source = json_deep_copy(restore->common.plan.container);
-    (void)json_object_set_new(restore->source, "memory", memory);
-    restore->common.plan.container = restore->source;
 }
 
 static int find_container(struct restore *common, struct error *error)
@@ -267,20 +261,20 @@ static int open_replacement(const struct container_restore *restore, int process
 static int start_helper(struct container_restore *restore, struct criu_session **ret_session,
                         struct error *error)
 {
-    const struct restore_plan *plan = &restore->common.plan;
+    const struct description *saved = restore->common.saved;
     CLEANUP(close_fd)
     int process = (int)syscall(SYS_pidfd_open, restore->target.pid, 0);
-    CLEANUP(free_ptr) int *inherited = allocate((plan->replacement_count + 1) * sizeof *inherited);
+    CLEANUP(free_ptr) int *inherited = allocate((saved->replacement_count + 1) * sizeof *inherited);
     struct criu_session_options session = {
         .work_directory = restore->common.logs,
         .timeout_seconds = restore->common.options->timeout_seconds,
     };
     int r;
 
-    for (size_t i = 0; i < plan->replacement_count; i++)
-        inherited[i] = open_replacement(restore, process, &plan->replacements[i]);
+    for (size_t i = 0; i < saved->replacement_count; i++)
+        inherited[i] = open_replacement(restore, process, &saved->replacements[i]);
     r = target_helper_start(restore, inherited, error);
-    for (size_t i = 0; i < plan->replacement_count; i++)
+    for (size_t i = 0; i < saved->replacement_count; i++)
         close_fd(&inherited[i]);
     target_mounts_done(&restore->mounts);
     if (r < 0)
@@ -298,7 +292,7 @@ static int start_helper(struct container_restore *restore, struct criu_session *
  * namespace can't do that. */
 static bool writes_settings(const struct container_restore *restore)
 {
-    return restore->target.own_user_ids && restore->common.plan.system_v;
+    return restore->target.own_user_ids && restore->common.saved->container.system_v;
 }
 
 static int enter_container(struct restore *common, struct criu_session **ret_session,
@@ -561,7 +555,7 @@ static void container_restore_done(struct container_restore *restore)
     close_fd(&restore->criu_receiver);
     close_fd(&restore->criu_sender);
     restore_done(&restore->common);
-    json_decref(restore->source);
+    free(restore->tmpfs);
 }
 
 static struct container_restore

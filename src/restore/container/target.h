@@ -48,7 +48,8 @@ struct target_marker {
 struct container_restore {
     struct restore common;
     const struct container_restore_request *request;
-    json_t *source; /* owns `common.plan.container` */
+    struct saved_archive *tmpfs; /* those that are restored */
+    size_t tmpfs_count;
     struct container_view target;
     pid_t copy_of; /* in a rehearsal: first process of the container that `target` imitates */
     struct authority authority; /* rights of the target */
@@ -211,7 +212,7 @@ int target_launch_helper(struct container_restore *restore, const struct launch_
 int target_join_cgroups(const struct container_view *target, struct error *error);
 
 /* Starts the helper, and waits until it has entered the target and started CRIU. `inherited` has
- * the replacements of external files, in the order of the plan. */
+ * the replacements of external files, in the order of the manifest. */
 int target_helper_start(struct container_restore *restore, const int *inherited,
                         struct error *error);
 

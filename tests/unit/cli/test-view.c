@@ -8,26 +8,22 @@
 #include "basic/cleanup.h"
 #include "cli/manifest-view.h"
 
-static char seen[4096];
-
-static void show(const json_t *process, size_t depth, void *context)
-{
-    size_t used = strlen(seen);
-
-    (void)context;
-    (void)snprintf(seen + used, sizeof seen - used, "%zu:%d ", depth,
-                   (int)view_number(process, "pid"));
-}
-
 static void check_tree(const char *text, const char *expected)
 {
-    json_t *list = json_loads(text, 0, NULL);
+    json_auto_t *manifest =
+        json_pack("{s{so}}", "workload", "processes", json_loads(text, 0, NULL));
+    CLEANUP(description_done) struct description saved = description_read(manifest);
+    CLEANUP(free_ptr) struct view_process *rows = view_process_tree(&saved);
+    char seen[4096] = "";
 
-    assert_non_null(list);
-    seen[0] = 0;
-    (void)view_process_tree(list, show, NULL);
+    assert_non_null(manifest);
+    for (size_t i = 0; rows[i].process; i++) {
+        size_t used = strlen(seen);
+
+        (void)snprintf(seen + used, sizeof seen - used, "%zu:%d ", rows[i].depth,
+                       (int)rows[i].process->pid);
+    }
     assert_string_equal(seen, expected);
-    json_decref(list);
 }
 
 static void process_trees(void **state)
@@ -40,7 +36,7 @@ static void process_trees(void **state)
     check_tree("[{\"pid\":1,\"ppid\":1}]", "0:1 ");
     check_tree("[{\"pid\":1,\"ppid\":0},{\"pid\":1,\"ppid\":0}]", "0:1 0:1 ");
     check_tree("[1,null,{\"pid\":\"x\"},{}]", "0:0 0:0 0:0 0:0 ");
-    assert_int_equal(view_process_tree(NULL, show, NULL), 0);
+    check_tree("{}", "");
 }
 
 static void fields(void **state)

@@ -26,11 +26,10 @@ enum { END_MSEC = 100 };
 
 static int check_id(pid_t pid, struct error *error)
 {
-    struct tree_restore restore = {.mode = WORKLOAD_HOST_PIDS};
+    struct saved_process process = {.pid = (uint64_t)pid};
+    const struct description saved = {.processes = &process, .process_count = 1};
+    struct tree_restore restore = {.mode = WORKLOAD_HOST_PIDS, .common = {.saved = &saved}};
 
-    restore.common.plan.captured_mode = WORKLOAD_HOST_PIDS;
-    restore.common.plan.pids = &pid;
-    restore.common.plan.pid_count = 1;
     return tree_restore_check_ids(&restore, error);
 }
 
