@@ -7,8 +7,7 @@
  * endpoints work:
  *
  *   pread, process_vm_readv, checksums  finish within `submit`; threads make them parallel
- *   io_uring                            one ring for each thread (`open`), entered by `complete`
- *   ranged HTTP reads                   one set of transfers for each thread; `cancel` wakes it
+ *   blobs (io_uring, a remote store)    one queue for each thread (`open`); `cancel` wakes it
  *   device memory                       one stream for each thread; pinned buffers from the job;
  *                                       zeros found on the device are reported, not copied
  *
@@ -104,6 +103,11 @@ struct copy_endpoint_ops {
      * far as this is known without reading them. */
     uint64_t (*zeros)(void *context, void *cursor, size_t object, uint64_t offset, uint64_t length);
 
+    /* Optional, for sources that choose the pieces themselves. Returns the length of the piece at
+     * `offset`, within its range. What the buffer contains is then up to the source and the sink,
+     * so the piece may be longer than the buffer. */
+    uint64_t (*piece_length)(void *context, size_t object, uint64_t offset);
+
     /* Optional, for sinks. Returns memory in which the sink wants the next piece, or NULL. If it
      * can, the engine lets the source read the piece there instead of into a buffer. The sink gets
      * it as one or more requests, whose buffers are parts of this memory. */
@@ -120,6 +124,8 @@ struct copy_endpoint_ops {
      * order: if a whole object has to be in order, the job's range must be as large as the
      * object. */
     bool in_order;
+    /* The error of a request is complete, and the engine adds no object and offset. */
+    bool describes_errors;
 };
 
 struct copy_endpoint {
@@ -154,6 +160,10 @@ struct copy_job {
     uint64_t range;   /* size of a range in bytes, a multiple of COPY_ALIGNMENT; 0:
                          COPY_RANGE_DEFAULT */
     unsigned threads; /* 0: one for each processor that this process may use, at most 16 */
+    /* The objects are divided into this many parts. Each thread begins with another one, and helps
+     * with the next when that is done. 0: one, so all threads work on the same objects. */
+    unsigned lanes;
+    bool ignores_interrupts;         /* for work that undoes an interrupted one */
     const struct progress *progress; /* may be NULL; called in the calling thread */
 };
 

@@ -43,7 +43,7 @@ struct piece {
 
 struct pipeline {
     struct copy_state *state;
-    bool reports;
+    unsigned thread; /* 0 reports the progress, and checks for signals */
     struct copy_channel source;
     struct copy_channel sink;
     struct piece *pieces;
@@ -74,19 +74,21 @@ static void report_request_error(struct pipeline *pipeline, const struct copy_ch
     bool reading = channel == &pipeline->source;
     const char *verb = reading ? "read" : "write";
 
-    if (request->error.code)
-        (void)error_wrap(&request->error, result, "Can't %s %s", verb, location);
-    else
+    if (!request->error.code)
         (void)error_set(&request->error,
                         reading ? "copy-read" : copy_write_code(result, "copy-write"), result,
                         "Can't %s %s", verb, location);
+    else if (!channel->ops->describes_errors)
+        (void)error_wrap(&request->error, result, "Can't %s %s", verb, location);
     copy_state_fail(pipeline->state, result, &request->error);
 }
 
 static bool pipeline_stopped(struct pipeline *pipeline)
 {
     struct error error = ERROR_INIT;
-    int r = pipeline->reports ? interrupt_check(&error) : 0;
+    int r = pipeline->thread == 0 && !pipeline->state->job->ignores_interrupts
+                ? interrupt_check(&error)
+                : 0;
 
     if (r < 0)
         copy_state_fail(pipeline->state, r, &error);
@@ -127,7 +129,7 @@ static struct open_range *range_open(struct pipeline *pipeline)
     struct copy_range range;
     int r;
 
-    if (!copy_state_take_range(pipeline->state, &range))
+    if (!copy_state_take_range(pipeline->state, pipeline->thread, &range))
         return NULL;
     while (open->range.length > 0)
         open++;
@@ -224,6 +226,9 @@ static bool pipeline_read(struct pipeline *pipeline)
     piece->data = piece->buffer;
     piece->offset = open->range.offset + open->taken;
     piece->left = left < pipeline->state->buffer_size ? left : pipeline->state->buffer_size;
+    if (pipeline->source.ops->piece_length)
+        piece->left = pipeline->source.ops->piece_length(pipeline->source.context,
+                                                         open->range.object, piece->offset);
     zeros = known_zeros(pipeline, open, piece->offset, left);
     piece->zero = zeros >= piece->left;
     /* Such a sink needs no buffer for zeros, so this piece may be larger than its buffer. */
@@ -262,7 +267,7 @@ static void run_prepare(struct pipeline *pipeline, struct piece *piece)
     piece->range->submitted += length;
     piece->offset += length;
     piece->left -= length;
-    if (!piece->zero)
+    if (!piece->zero && piece->left > 0)
         piece->data += length;
 }
 
@@ -278,7 +283,7 @@ static void run_finish(struct pipeline *pipeline, struct piece *piece, int resul
     if (piece->left == 0)
         piece->state = PIECE_FREE;
     open->written += piece->request.length;
-    copy_state_account(pipeline->state, piece->request.length, pipeline->reports);
+    copy_state_account(pipeline->state, piece->request.length, pipeline->thread == 0);
     if (open->written == open->range.length)
         range_close(pipeline, open, true);
 }
@@ -375,8 +380,7 @@ static void pipeline_move(struct pipeline *pipeline)
     }
 }
 
-static int pipeline_open(struct pipeline *pipeline, unsigned thread, void *const *buffers,
-                         struct error *error)
+static int pipeline_open(struct pipeline *pipeline, void *const *buffers, struct error *error)
 {
     const struct copy_job *job = pipeline->state->job;
     int r;
@@ -387,10 +391,11 @@ static int pipeline_open(struct pipeline *pipeline, unsigned thread, void *const
         return error_set(error, "out-of-memory", ENOMEM, "No memory for the pieces of a copy");
     for (size_t i = 0; i < pipeline->count; i++)
         pipeline->pieces[i].buffer = buffers[i];
-    r = copy_channel_open(pipeline->state, &job->source, thread, &pipeline->source, error);
+    r = copy_channel_open(pipeline->state, &job->source, pipeline->thread, &pipeline->source,
+                          error);
     if (r < 0)
         return r;
-    return copy_channel_open(pipeline->state, &job->sink, thread, &pipeline->sink, error);
+    return copy_channel_open(pipeline->state, &job->sink, pipeline->thread, &pipeline->sink, error);
 }
 
 static void pipeline_close(struct pipeline *pipeline)
@@ -407,9 +412,9 @@ void copy_pipeline_run(struct copy_state *state, unsigned thread, void *const *b
                        size_t count)
 {
     CLEANUP(pipeline_close)
-    struct pipeline pipeline = {.state = state, .reports = thread == 0, .count = count};
+    struct pipeline pipeline = {.state = state, .thread = thread, .count = count};
     struct error error = ERROR_INIT;
-    int r = pipeline_open(&pipeline, thread, buffers, &error);
+    int r = pipeline_open(&pipeline, buffers, &error);
 
     if (r < 0)
         copy_state_fail(state, r, &error);

@@ -24,6 +24,9 @@ int copy_state_begin(struct copy_state *state, const struct copy_job *job, struc
             return error_set(error, "system", EOVERFLOW, "Too many bytes to copy");
         state->ranges += job->sizes[i] / state->range + (job->sizes[i] % state->range > 0);
     }
+    state->lanes = job->lanes ? copy_threads(job->lanes) : 1;
+    for (unsigned i = 0; i < state->lanes; i++)
+        state->next[i].object = job->count * i / state->lanes;
     /* Up to 200 progress reports, but not more than one for each MiB. */
     state->step = state->total / 200 > 1048576 ? state->total / 200 : 1048576;
     (void)pthread_mutex_init(&state->lock, NULL);
@@ -41,23 +44,31 @@ int copy_state_end(struct copy_state *state, struct error *error)
     return state->result;
 }
 
-bool copy_state_take_range(struct copy_state *state, struct copy_range *ret_range)
+static bool take_from_lane(struct copy_state *state, unsigned lane, struct copy_range *ret_range)
 {
     const struct copy_job *job = state->job;
-    struct copy_range *next = &state->next;
-    bool found;
+    struct copy_range *next = &state->next[lane];
+    size_t end = job->count * (lane + 1) / state->lanes;
+    uint64_t left;
+
+    while (next->object < end && next->offset >= job->sizes[next->object])
+        *next = (struct copy_range){.object = next->object + 1};
+    if (next->object == end)
+        return false;
+    left = job->sizes[next->object] - next->offset;
+    next->length = left < state->range ? left : state->range;
+    *ret_range = *next;
+    next->offset += next->length;
+    return true;
+}
+
+bool copy_state_take_range(struct copy_state *state, unsigned thread, struct copy_range *ret_range)
+{
+    bool found = false;
 
     (void)pthread_mutex_lock(&state->lock);
-    while (next->object < job->count && next->offset >= job->sizes[next->object])
-        *next = (struct copy_range){.object = next->object + 1};
-    found = next->object < job->count;
-    if (found) {
-        uint64_t left = job->sizes[next->object] - next->offset;
-
-        next->length = left < state->range ? left : state->range;
-        *ret_range = *next;
-        next->offset += next->length;
-    }
+    for (unsigned i = 0; !found && i < state->lanes; i++)
+        found = take_from_lane(state, (thread + i) % state->lanes, ret_range);
     (void)pthread_mutex_unlock(&state->lock);
     return found;
 }

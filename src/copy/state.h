@@ -20,14 +20,15 @@ struct copy_state {
     const struct copy_job *job;
     uint64_t range; /* bytes */
     size_t buffer_size;
+    unsigned lanes;
     uint64_t ranges;   /* number of ranges in the job */
     uint64_t total;    /* bytes */
     uint64_t step;     /* bytes between two progress reports */
     uint64_t reported; /* bytes in the last report; used only by the calling thread */
     atomic_uint_least64_t done;
     atomic_bool stopped;
-    pthread_mutex_t lock; /* protects the fields below */
-    struct copy_range next;
+    pthread_mutex_t lock;                         /* protects the fields below */
+    struct copy_range next[COPY_THREADS_MAXIMUM]; /* of each lane */
     struct copy_channel *channels;
     int result;
     struct error error;
@@ -39,8 +40,8 @@ int copy_state_begin(struct copy_state *state, const struct copy_job *job, struc
 /* Releases the state after all threads have ended, and returns the result of the job. */
 int copy_state_end(struct copy_state *state, struct error *error);
 
-/* Takes the next range. False: no range is left. */
-bool copy_state_take_range(struct copy_state *state, struct copy_range *ret_range);
+/* Takes the next range for a thread. False: no range is left. */
+bool copy_state_take_range(struct copy_state *state, unsigned thread, struct copy_range *ret_range);
 
 /* Counts bytes that were copied. `reports` is true only in the calling thread of the job. */
 void copy_state_account(struct copy_state *state, uint64_t bytes, bool reports);

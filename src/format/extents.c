@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "format/extents.h"
 
-#include <assert.h>
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
@@ -192,180 +189,63 @@ void extent_encode_header(uint64_t count, unsigned char ret_record[EXTENT_RECORD
     memcpy(ret_record + MAGIC_BYTES, &number, sizeof number);
 }
 
-static int read_records(int fd, uint64_t offset, void *buffer, size_t length, struct error *error)
+static int check_header(const unsigned char *header, size_t length, struct error *error)
 {
-    char *next = buffer;
+    unsigned char expected[EXTENT_RECORD_BYTES];
 
-    while (length > 0) {
-        ssize_t n = pread(fd, next, length, (off_t)offset);
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return error_set(error, "snapshot-read", errno, "Can't read the index of bulk data");
-        if (n == 0) {
-            (void)error_set(error, "snapshot-extents", 0, "The index of bulk data is too short");
-            return -EBADMSG;
-        }
-        next += n;
-        offset += (uint64_t)n;
-        length -= (size_t)n;
-    }
-    return 0;
-}
-
-static int check_header(int fd, uint64_t *ret_count, struct error *error)
-{
-    unsigned char header[EXTENT_RECORD_BYTES], expected[EXTENT_RECORD_BYTES];
-    struct stat st;
-    uint64_t size, count;
-    int r = read_records(fd, 0, header, sizeof header, error);
-
-    if (r < 0)
-        return r;
+    if (length < sizeof expected)
+        return error_set(error, "snapshot-extents", EBADMSG, "The index of bulk data is too short");
     if (memcmp(header, magic, MAGIC_BYTES - 1) == 0 && header[MAGIC_BYTES - 1] > '1' &&
         header[MAGIC_BYTES - 1] <= '9')
         return report_unknown("version", (unsigned)(header[MAGIC_BYTES - 1] - '0'), error);
-    if (fstat(fd, &st) < 0)
-        return error_set(error, "snapshot-read", errno,
-                         "Can't read the size of the index of bulk data");
-    size = (uint64_t)st.st_size;
-    /* The count comes from the size of the file. The number in the header only has to agree. */
-    count = size / EXTENT_RECORD_BYTES - 1;
-    extent_encode_header(count, expected);
-    if (size % EXTENT_RECORD_BYTES || memcmp(header, expected, sizeof header) != 0) {
-        (void)error_set(error, "snapshot-extents", 0,
-                        "The index of bulk data has an invalid header");
-        return -EBADMSG;
+    /* The count comes from the length. The number in the header only has to agree. */
+    extent_encode_header(length / EXTENT_RECORD_BYTES - 1, expected);
+    if (length % EXTENT_RECORD_BYTES || memcmp(header, expected, sizeof expected) != 0)
+        return error_set(error, "snapshot-extents", EBADMSG,
+                         "The index of bulk data has an invalid header");
+    return 0;
+}
+
+int extent_index_parse(void *data, size_t length, struct extent_index *index, struct error *error)
+{
+    static const struct extent none; /* less than any valid extent */
+    struct extent *records = data;   /* the first one is the header */
+    size_t count = length / EXTENT_RECORD_BYTES;
+    int r = check_header(data, length, error);
+
+    for (size_t i = 1; r == 0 && i < count; i++) {
+        extent_decode((unsigned char *)&records[i], &records[i]);
+        r = extent_check(&records[i], i > 1 ? &records[i - 1] : &none, &index->shards, error);
     }
-    *ret_count = count;
+    if (r < 0)
+        return r;
+    index->extents = records + 1;
+    index->count = count - 1;
     return 0;
 }
 
-int extent_index_open(int fd, const struct extent_shards *shards, struct extent_index *ret_index,
-                      struct error *error)
+/* Returns the number of extents before the first one of an owner. */
+static size_t count_before(const struct extent_index *index, enum extent_kind kind, uint64_t owner)
 {
-    struct extent_index index = {.fd = fd, .shards = *shards};
-    struct extent_cursor cursor;
-    struct extent extent;
-    int r = check_header(fd, &index.count, error);
-
-    if (r < 0)
-        return r;
-    /* All records are checked once now, because later searches rely on their order. */
-    extent_cursor_slice(&index, 0, index.count, &cursor);
-    do
-        r = extent_cursor_next(&cursor, &extent, error);
-    while (r > 0);
-    if (r < 0)
-        return r;
-    *ret_index = index;
-    return 0;
-}
-
-void extent_cursor_slice(const struct extent_index *index, uint64_t first, uint64_t count,
-                         struct extent_cursor *ret_cursor)
-{
-    ret_cursor->index = index;
-    ret_cursor->next = first < index->count ? first : index->count;
-    ret_cursor->end =
-        count < index->count - ret_cursor->next ? ret_cursor->next + count : index->count;
-    ret_cursor->used = ret_cursor->filled = 0;
-    ret_cursor->previous = (struct extent){0}; /* less than any valid extent */
-}
-
-static int read_extent(const struct extent_index *index, uint64_t number, struct extent *ret_extent,
-                       struct error *error)
-{
-    unsigned char record[EXTENT_RECORD_BYTES];
-    int r = read_records(index->fd, (number + 1) * sizeof record, record, sizeof record, error);
-
-    if (r < 0)
-        return r;
-    extent_decode(record, ret_extent);
-    return 0;
-}
-
-/* Finds the number of the first extent that ends after `key->start`, or with `behind` that of the
- * first extent that begins at `key->start` or later. Binary search in the file. */
-static int search_extent(const struct extent_index *index, const struct extent *key, bool behind,
-                         uint64_t *ret_number, struct error *error)
-{
-    uint64_t low = 0, high = index->count;
+    const struct extent key = {.kind = (uint8_t)kind, .owner = owner};
+    size_t low = 0, high = index->count;
 
     while (low < high) {
-        uint64_t middle = low + (high - low) / 2;
-        struct extent extent;
-        int r = read_extent(index, middle, &extent, error);
+        size_t middle = low + (high - low) / 2;
 
-        if (r < 0)
-            return r;
-        if (!behind && extent.kind == key->kind && extent.owner == key->owner &&
-            extent.start < key->start && key->start - extent.start < extent.length)
-            high = middle;
-        else if (extent_compare(&extent, key) < 0)
+        if (extent_compare(&index->extents[middle], &key) < 0)
             low = middle + 1;
         else
             high = middle;
     }
-    *ret_number = low;
-    return 0;
+    return low;
 }
 
-int extent_cursor_find(const struct extent_index *index, enum extent_kind kind, uint64_t owner,
-                       uint64_t start, uint64_t length, struct extent_cursor *ret_cursor,
-                       struct error *error)
+size_t extent_index_find(const struct extent_index *index, enum extent_kind kind, uint64_t owner,
+                         const struct extent **ret_first)
 {
-    struct extent key = {.kind = (uint8_t)kind, .owner = owner, .start = start};
-    uint64_t first = 0, end = 0;
-    int r;
+    size_t first = count_before(index, kind, owner);
 
-    assert(length <= UINT64_MAX - start);
-    r = search_extent(index, &key, false, &first, error);
-    if (r < 0)
-        return r;
-    key.start = start + length;
-    r = search_extent(index, &key, true, &end, error);
-    if (r < 0)
-        return r;
-    extent_cursor_slice(index, first, end > first && length ? end - first : 0, ret_cursor);
-    return 0;
-}
-
-static int fill_buffer(struct extent_cursor *cursor, struct error *error)
-{
-    uint64_t left = (cursor->end - cursor->next) * EXTENT_RECORD_BYTES;
-    size_t length = left < sizeof cursor->buffer ? (size_t)left : sizeof cursor->buffer;
-    int r = read_records(cursor->index->fd, (cursor->next + 1) * EXTENT_RECORD_BYTES,
-                         cursor->buffer, length, error);
-
-    if (r < 0)
-        return r;
-    cursor->used = 0;
-    cursor->filled = length;
-    return 0;
-}
-
-int extent_cursor_next(struct extent_cursor *cursor, struct extent *ret_extent, struct error *error)
-{
-    struct extent extent;
-    int r;
-
-    if (cursor->next == cursor->end)
-        return 0;
-    if (cursor->used == cursor->filled) {
-        r = fill_buffer(cursor, error);
-        if (r < 0)
-            return r;
-    }
-    extent_decode(cursor->buffer + cursor->used, &extent);
-    /* Checked at each read, because another user may have changed the file since it was opened. */
-    r = extent_check(&extent, &cursor->previous, &cursor->index->shards, error);
-    if (r < 0)
-        return r;
-    cursor->used += EXTENT_RECORD_BYTES;
-    cursor->next++;
-    cursor->previous = extent;
-    *ret_extent = extent;
-    return 1;
+    *ret_first = index->count ? index->extents + first : NULL;
+    return owner < UINT64_MAX ? count_before(index, kind, owner + 1) - first : 0;
 }

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The index of bulk data. It describes where each piece of memory is in the shards of a snapshot
- * (docs/snapshot-format.md). The index is a file of sorted records of fixed size. Readers search it
- * in the file, and need no memory for it, even if it has millions of extents.
+ * (docs/snapshot-format.md). The index is a file of sorted records of fixed size.
  *
  * Codes: "snapshot-extents" for an invalid index, "snapshot-version" for kinds and forms that this
- * program does not know, "snapshot-read".
+ * program does not know.
  */
 #pragma once
 
@@ -19,6 +18,7 @@ enum {
     EXTENT_ALIGNMENT = 4096,                  /* of starts, lengths, and offsets in shards */
     EXTENT_STORED_MAXIMUM = 64 * 1024 * 1024, /* maximum length of an extent that is not zero */
     EXTENT_RECORD_BYTES = 64,
+    EXTENT_INDEX_BYTES_MAXIMUM = 1 << 30, /* enough for 16 TiB in extents of 1 MiB */
 };
 
 /* The kind of memory, with the meaning of `owner` and `start`. The numbers are part of the format.
@@ -84,41 +84,17 @@ void extent_encode(const struct extent *extent, unsigned char ret_record[EXTENT_
 void extent_decode(const unsigned char record[EXTENT_RECORD_BYTES], struct extent *ret_extent);
 void extent_encode_header(uint64_t count, unsigned char ret_record[EXTENT_RECORD_BYTES]);
 
-/* An index that is open for reading. Several threads may use it at the same time. */
+/* A valid index in memory. */
 struct extent_index {
-    int fd;
-    uint64_t count;
+    const struct extent *extents;
+    size_t count;
     struct extent_shards shards;
 };
 
-/* Opens an index, and reads it completely to check each record. `fd` and `shards` remain the
- * caller's and must outlive the index, which needs no destructor. */
-int extent_index_open(int fd, const struct extent_shards *shards, struct extent_index *ret_index,
-                      struct error *error);
+/* Checks the bytes of an index against `index->shards`, and sets the other fields. The records are
+ * decoded in place, so `data` must be aligned as by malloc(3), and must outlive the index. */
+int extent_index_parse(void *data, size_t length, struct extent_index *index, struct error *error);
 
-/* Iterates over extents in order. Each thread needs its own cursor. */
-struct extent_cursor {
-    const struct extent_index *index;
-    uint64_t next; /* number of the next extent */
-    uint64_t end;
-    size_t used;   /* bytes of the buffer that were returned */
-    size_t filled; /* bytes in the buffer */
-    struct extent previous;
-    unsigned char buffer[256 * EXTENT_RECORD_BYTES];
-};
-
-/* Initializes a cursor for up to `count` extents, beginning with number `first`. */
-void extent_cursor_slice(const struct extent_index *index, uint64_t first, uint64_t count,
-                         struct extent_cursor *ret_cursor);
-
-/* Initializes a cursor for the extents of an owner that overlap the range from `start` to `start +
- * length`. The first and the last may extend beyond the range. Searches the file with about thirty
- * small reads. */
-int extent_cursor_find(const struct extent_index *index, enum extent_kind kind, uint64_t owner,
-                       uint64_t start, uint64_t length, struct extent_cursor *ret_cursor,
-                       struct error *error);
-
-/* Returns 1 and the next extent, or 0 at the end. Checks each extent again, because other users may
- * have changed the file. */
-int extent_cursor_next(struct extent_cursor *cursor, struct extent *ret_extent,
-                       struct error *error);
+/* Returns the number of extents that an owner has, and the first of them. */
+size_t extent_index_find(const struct extent_index *index, enum extent_kind kind, uint64_t owner,
+                         const struct extent **ret_first);

@@ -4,17 +4,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "basic/interrupt.h"
 #include "basic/text.h"
 
 enum {
     BUFFER = 2 << 20, /* size of the extents of device memory in a snapshot */
     BUFFERS = 2,      /* for each thread; four were slower on an H200 */
-    SLICE_EXTENTS = 16,
 };
 
 struct filling_thread {
-    struct device_fill *fill;
+    const struct device_fill *fill;
+    const atomic_bool *stop;
     stasis_cu_stream streams[VAULT_GPUS];
     stasis_cu_event events[VAULT_GPUS][BUFFERS];
     struct pinned pinned;
@@ -22,14 +21,11 @@ struct filling_thread {
     size_t next;
 };
 
-static int thread_open(struct device_fill *fill, struct filling_thread *thread, struct error *error)
+static int create_streams(struct filling_thread *thread, struct error *error)
 {
+    const struct device_fill *fill = thread->fill;
     const struct driver_functions *cuda = &fill->gpus->functions;
-    int r = pinned_make(fill->gpus, (size_t)BUFFERS * BUFFER, &thread->pinned, error);
 
-    if (r < 0)
-        return r;
-    thread->fill = fill;
     for (size_t gpu = 0; gpu < fill->gpus->count; gpu++) {
         stasis_cu_result result = cuda->ctx_set_current(fill->gpus->list[gpu].context);
 
@@ -45,50 +41,83 @@ static int thread_open(struct device_fill *fill, struct filling_thread *thread, 
     return 0;
 }
 
-/* Waits for the copies. Streams and events are released when the process ends. */
-static int thread_finish(struct filling_thread *thread, int result, struct error *error)
+static int open_fill_thread(void *context, unsigned index, const atomic_bool *stop,
+                            void **ret_thread, struct error *error)
 {
-    const struct gpus *gpus = thread->fill ? thread->fill->gpus : NULL;
+    const struct device_fill *fill = context;
+    CLEANUP(free_ptr) struct filling_thread *thread = allocate(sizeof *thread);
+    int r = index == 0 && fill->allocate ? fill->allocate(fill->context, error) : 0;
 
-    for (size_t gpu = 0; gpus && gpu < gpus->count; gpu++) {
-        stasis_cu_result done = gpus->functions.stream_synchronize(thread->streams[gpu]);
-
-        if (done != STASIS_CU_SUCCESS && result == 0)
-            result = gpus_failed(gpus, "cuStreamSynchronize", done, error);
-    }
-    if (gpus)
-        pinned_done(gpus, &thread->pinned);
-    return result;
+    thread->fill = fill;
+    thread->stop = stop;
+    if (r == 0)
+        r = pinned_make(fill->gpus, (size_t)BUFFERS * BUFFER, &thread->pinned, error);
+    if (r == 0)
+        r = create_streams(thread, error);
+    if (r == 0)
+        *ret_thread = STEAL_PTR(thread);
+    else
+        pinned_done(fill->gpus, &thread->pinned);
+    return r;
 }
 
-static int copy_extent(struct filling_thread *thread, const struct extent *extent,
-                       const struct device_location *location, struct error *error)
+/* Waits for the copies. Streams and events are released when the process ends. */
+static int close_fill_thread(void *context, struct error *error)
 {
+    CLEANUP(free_ptr) struct filling_thread *thread = context;
+    const struct gpus *gpus = thread->fill->gpus;
+    int r = 0;
+
+    for (size_t gpu = 0; gpu < gpus->count; gpu++) {
+        stasis_cu_result done = gpus->functions.stream_synchronize(thread->streams[gpu]);
+
+        if (done != STASIS_CU_SUCCESS && r == 0)
+            r = gpus_failed(gpus, "cuStreamSynchronize", done, error);
+    }
+    pinned_done(gpus, &thread->pinned);
+    return r;
+}
+
+/* Returns the next buffer as soon as the GPU no longer reads what it had before. */
+static int await_pinned_buffer(void *context, void **ret_buffer, struct error *error)
+{
+    const struct filling_thread *thread = context;
+    const struct gpus *gpus = thread->fill->gpus;
+    size_t slot = thread->next;
+    stasis_cu_result result = STASIS_CU_SUCCESS;
+
+    if (thread->used[slot])
+        result = gpus->functions.event_synchronize(thread->events[thread->used[slot] - 1][slot]);
+    if (result != STASIS_CU_SUCCESS)
+        return gpus_failed(gpus, "cuEventSynchronize", result, error);
+    *ret_buffer = thread->pinned.memory + slot * BUFFER;
+    return 0;
+}
+
+static int copy_to_gpu(void *context, const struct extent *extent, const void *data,
+                       struct error *error)
+{
+    struct filling_thread *thread = context;
     const struct device_fill *fill = thread->fill;
     const struct driver_functions *cuda = &fill->gpus->functions;
-    size_t slot = thread->next, gpu = location->gpu;
-    char *buffer = thread->pinned.memory + slot * BUFFER;
-    stasis_cu_result result = cuda->ctx_set_current(fill->gpus->list[gpu].context);
-    int r;
+    struct device_location to;
+    stasis_cu_result result;
+    int r = fill->find(fill->context, extent, thread->stop, &to, error);
 
-    if (result == STASIS_CU_SUCCESS && extent->form == EXTENT_ZERO)
-        result = cuda->set_bytes(location->pointer, 0, extent->length, thread->streams[gpu]);
-    if (result != STASIS_CU_SUCCESS)
-        return gpus_failed(fill->gpus, "cuMemsetD8Async", result, error);
-    if (extent->form == EXTENT_ZERO)
-        return 0;
-    /* The GPU may still read what this buffer had before. */
-    if (thread->used[slot])
-        result = cuda->event_synchronize(thread->events[thread->used[slot] - 1][slot]);
-    r = result == STASIS_CU_SUCCESS ? bulk_read_extent(fill->bulk, extent, buffer, error)
-                                    : gpus_failed(fill->gpus, "cuEventSynchronize", result, error);
     if (r < 0)
         return r;
-    result = cuda->copy_to_device(location->pointer, buffer, extent->length, thread->streams[gpu]);
+    result = cuda->ctx_set_current(fill->gpus->list[to.gpu].context);
+    if (result == STASIS_CU_SUCCESS && !data)
+        result = cuda->set_bytes(to.pointer, 0, extent->length, thread->streams[to.gpu]);
+    if (result != STASIS_CU_SUCCESS)
+        return gpus_failed(fill->gpus, "cuMemsetD8Async", result, error);
+    if (!data)
+        return 0;
+    result = cuda->copy_to_device(to.pointer, data, extent->length, thread->streams[to.gpu]);
     if (result == STASIS_CU_SUCCESS)
-        result = cuda->event_record(thread->events[gpu][slot], thread->streams[gpu]);
-    thread->used[slot] = gpu + 1;
-    thread->next = (slot + 1) % BUFFERS;
+        result = cuda->event_record(thread->events[to.gpu][thread->next], thread->streams[to.gpu]);
+    thread->used[thread->next] = to.gpu + 1;
+    thread->next = (thread->next + 1) % BUFFERS;
     return result == STASIS_CU_SUCCESS
                ? 0
                : gpus_failed(fill->gpus, "cuMemcpyHtoDAsync", result, error);
@@ -102,83 +131,37 @@ int device_fill_misplaced(const struct extent *extent, struct error *error)
     return -EBADMSG;
 }
 
-static int fill_extent(struct filling_thread *thread, const struct extent *extent,
-                       const atomic_bool *stop, struct error *error)
+static int select_device_memory(void *context, const struct extent *extent, struct error *error)
 {
-    struct device_fill *fill = thread->fill;
+    struct device_fill *fill = context;
     struct device_location location;
-    int r;
+    int r = extent->kind == EXTENT_DEVICE
+                ? fill->find(fill->context, extent, NULL, &location, error)
+                : 0;
 
-    if (extent->kind != EXTENT_DEVICE)
-        return 0;
-    r = fill->find(fill->context, extent, stop, &location, error);
     if (r <= 0)
         return r;
     if (extent->form != EXTENT_ZERO && extent->length > BUFFER)
         return device_fill_misplaced(extent, error);
-    r = copy_extent(thread, extent, &location, error);
-    (void)atomic_fetch_add(&fill->done, extent->length);
-    return r;
+    fill->done += extent->length;
+    return 1;
 }
 
-static size_t count_parts(const struct device_fill *fill)
+int device_fill_run(struct device_fill *fill, struct error *error)
 {
-    return fill->gpus->count > 0 ? fill->gpus->count : 1;
-}
+    /* The extents are in the order of processes. Without a lane for each GPU, all threads would be
+     * busy with one GPU after the other. */
+    const struct bulk_load load = {.filter = select_device_memory,
+                                   .sink = {.open = open_fill_thread,
+                                            .close = close_fill_thread,
+                                            .buffer = await_pinned_buffer,
+                                            .write = copy_to_gpu},
+                                   .context = fill,
+                                   .access = BLOB_DIRECT,
+                                   .threads = fill->threads,
+                                   .lanes = (unsigned)fill->gpus->count,
+                                   .ignores_interrupts = fill->ignores_interrupts,
+                                   .progress = fill->progress};
 
-/* Takes the next extents from the thread's part, or from another one when that is done. */
-static bool take_slice(struct device_fill *fill, size_t *part, uint64_t *ret_first,
-                       uint64_t *ret_count)
-{
-    uint64_t total = bulk_index(fill->bulk)->count;
-    size_t parts = count_parts(fill);
-
-    for (size_t i = 0; i < parts; i++, *part = (*part + 1) % parts) {
-        uint64_t end = total * (*part + 1) / parts;
-
-        *ret_first = total * *part / parts + atomic_fetch_add(&fill->next[*part], SLICE_EXTENTS);
-        *ret_count = *ret_first < end ? end - *ret_first : 0;
-        if (*ret_count > SLICE_EXTENTS)
-            *ret_count = SLICE_EXTENTS;
-        if (*ret_count > 0)
-            return true;
-    }
-    return false;
-}
-
-static int fill_slices(struct filling_thread *thread, const atomic_bool *stop, bool reports,
-                       struct error *error)
-{
-    struct device_fill *fill = thread->fill;
-    const struct extent_index *index = bulk_index(fill->bulk);
-    struct extent_cursor cursor;
-    struct extent extent;
-    size_t part = atomic_fetch_add(&fill->threads, 1) % count_parts(fill);
-    uint64_t first, count;
-    int r = 0;
-
-    while (r == 0 && !atomic_load(stop) && take_slice(fill, &part, &first, &count)) {
-        extent_cursor_slice(index, first, count, &cursor);
-        while ((r = extent_cursor_next(&cursor, &extent, error)) > 0) {
-            r = fill_extent(thread, &extent, stop, error);
-            if (r < 0)
-                break;
-        }
-        if (r == 0 && reports) {
-            progress_update(fill->progress, atomic_load(&fill->done), fill->total);
-            r = interrupt_check(error);
-        }
-    }
-    return r;
-}
-
-int device_fill_thread(struct device_fill *fill, const atomic_bool *stop, bool reports,
-                       struct error *error)
-{
-    CLEANUP(free_ptr) struct filling_thread *thread = allocate(sizeof *thread);
-    int r = thread_open(fill, thread, error);
-
-    if (r == 0)
-        r = fill_slices(thread, stop, reports, error);
-    return thread_finish(thread, r, error);
+    return bulk_load(fill->bulk, &load, error);
 }

@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "bulk/bulk.h"
+#include "bulk/load.h"
 #include "copy/progress.h"
 #include "gpumem/gpu.h"
 
@@ -19,26 +19,21 @@ struct device_location {
 struct device_fill {
     const struct gpus *gpus;
     const struct bulk *bulk;
+    /* Optional. Allocates the memory in the first thread, while the others fill what exists. */
+    int (*allocate)(void *context, struct error *error);
     /* Finds the location for an extent. Returns 1, 0 when the extent is not needed, or an error.
-     * May wait for memory that another thread allocates, but only while `stop` is false. */
+     * May wait for `allocate`, but only while `stop` is false. Without `stop` it only checks. */
     int (*find)(void *context, const struct extent *extent, const atomic_bool *stop,
                 struct device_location *ret_location, struct error *error);
     void *context;
+    unsigned threads;
+    bool ignores_interrupts;
     const struct progress *progress; /* may be NULL */
-    uint64_t total;                  /* bytes in all, for the progress */
-
-    /* The extents are in the order of processes. So they are divided into as many parts as there
-     * are GPUs, and each thread begins with another part. Otherwise all threads would be busy with
-     * one GPU after the other. */
-    atomic_uint_least64_t next[VAULT_GPUS]; /* next extent of each part, from its beginning */
-    atomic_uint threads;                    /* that have begun */
-    atomic_uint_least64_t done;             /* bytes that are copied */
+    uint64_t done;                   /* a result: the bytes of all extents that were needed */
 };
 
-/* The function of each thread (copy/parallel.h). When the last one has returned 0, everything is on
- * the GPUs. `reports`: this thread updates the progress and checks for interrupts. */
-int device_fill_thread(struct device_fill *fill, const atomic_bool *stop, bool reports,
-                       struct error *error);
+/* When this has returned 0, everything is on the GPUs. */
+int device_fill_run(struct device_fill *fill, struct error *error);
 
 /* Reports, for `find`, that no process has memory for an extent. -EBADMSG "snapshot-extents". */
 int device_fill_misplaced(const struct extent *extent, struct error *error);

@@ -12,7 +12,6 @@
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "copy/helper.h"
-#include "copy/parallel.h"
 #include "gpumem/fill.h"
 #include "gpumem/gpu.h"
 #include "gpumem/resend.h"
@@ -52,8 +51,7 @@ struct device_load {
     /* The members from here on are used in the leaf only. */
     struct gpus gpus;
     struct loaded_process *processes;
-    unsigned threads;
-    struct device_fill fill;
+    uint64_t total; /* bytes of device memory */
 };
 
 /* --- the leaf: memory --- */
@@ -86,8 +84,9 @@ static int make_object(const struct device_load *load, struct loaded_object *obj
 }
 
 /* The first thread allocates the memory. The other threads fill what exists already. */
-static int make_objects(const struct device_load *load, struct error *error)
+static int make_objects(void *context, struct error *error)
 {
+    const struct device_load *load = context;
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < load->count; i++) {
@@ -119,7 +118,7 @@ static int plan_process(struct device_load *load, size_t index, struct error *er
         object->gpu = (size_t)number;
         start += object->size;
     }
-    load->fill.total += start;
+    load->total += start;
     return 0;
 }
 
@@ -148,7 +147,7 @@ static int link_process(struct device_load *load, size_t index, struct error *er
                              "The manifest's list of shared GPU memory is invalid");
         object->first = first;
         first->is_first = true;
-        load->fill.total -= object->size;
+        load->total -= object->size;
     }
     return 0;
 }
@@ -209,25 +208,16 @@ static int locate_loaded_extent(void *context, const struct extent *extent, cons
 
     if (!process) /* the process uses another path */
         return 0;
-    if (!object)
-        return device_fill_misplaced(extent, error);
     /* Shared memory has extents only for its first object. The others are never allocated, so a
      * wait for them would not end. */
-    r = object->first ? -EBADMSG : await_object(object, stop);
+    if (!object || object->first)
+        return device_fill_misplaced(extent, error);
+    r = stop ? await_object(object, stop) : 0;
     if (r < 0)
         return r;
     *ret_location =
         (struct device_location){object->gpu, object->pointer + (extent->start - object->start)};
     return 1;
-}
-
-static int run_load_thread(void *context, unsigned index, const atomic_bool *stop,
-                           struct error *error)
-{
-    struct device_load *load = context;
-    int r = index == 0 ? make_objects(load, error) : 0;
-
-    return r < 0 ? r : device_fill_thread(&load->fill, stop, index == 0, error);
 }
 
 /* --- the leaf --- */
@@ -296,24 +286,26 @@ static int send_vaults(const struct device_load *load, struct error *error)
 static int load_memory(void *context, const struct progress *progress, struct error *error)
 {
     struct device_load *load = context;
-    unsigned threads = bulk_threads(load->bulk);
+    unsigned threads = bulk_threads(load->bulk, BLOB_DIRECT);
+    struct device_fill fill = {.gpus = &load->gpus,
+                               .bulk = load->bulk,
+                               .allocate = make_objects,
+                               .find = locate_loaded_extent,
+                               .context = load,
+                               .threads = threads > 2 * PROCESSORS_LEFT ? threads - PROCESSORS_LEFT
+                                                                        : threads,
+                               .progress = progress};
     int r = gpus_open(&load->gpus, error);
 
     close_fd(&load->near);
-    load->fill = (struct device_fill){.gpus = &load->gpus,
-                                      .bulk = load->bulk,
-                                      .find = locate_loaded_extent,
-                                      .context = load,
-                                      .progress = progress};
-    load->threads = threads > 2 * PROCESSORS_LEFT ? threads - PROCESSORS_LEFT : threads;
     load->processes = allocate((load->count + 1) * sizeof *load->processes);
     for (size_t i = 0; r == 0 && i < load->count; i++)
         r = plan_process(load, i, error);
     for (size_t i = 0; r == 0 && i < load->count; i++)
         r = link_process(load, i, error);
     if (r == 0)
-        r = parallel_run(load->threads, run_load_thread, load, error);
-    if (r == 0 && atomic_load(&load->fill.done) != load->fill.total)
+        r = device_fill_run(&fill, error);
+    if (r == 0 && fill.done != load->total)
         return error_set(error, "snapshot-extents", EBADMSG, "The snapshot lacks device memory");
     return r < 0 ? r : send_vaults(load, error);
 }

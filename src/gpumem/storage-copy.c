@@ -7,7 +7,6 @@
 
 #include "basic/text.h"
 #include "bulk/sink.h"
-#include "copy/parallel.h"
 #include "gpumem/fill.h"
 #include "gpumem/pieces.h"
 #include "gpumem/zeros.h"
@@ -132,7 +131,7 @@ int mappings_save(struct mapping_gpus *gpus, const struct stasis_cu_checkpoint_s
 
 /* The recorded objects and their new locations. */
 struct filling {
-    struct device_fill fill;
+    uint64_t total; /* bytes */
     pid_t inner;
     size_t count;
     struct {
@@ -205,18 +204,11 @@ static int plan_filling(const struct gpus *gpus, const struct stasis_cu_checkpoi
         filling->objects[i].size = storage->mappings[found].size;
         filling->objects[i].location =
             (struct device_location){gpu, storage->mappings[found].pointer};
-        filling->fill.total += storage->mappings[found].size;
+        filling->total += storage->mappings[found].size;
         filling->count = i + 1;
         start += object->size;
     }
     return 0;
-}
-
-static int run_fill_thread(void *context, unsigned index, const atomic_bool *stop,
-                           struct error *error)
-{
-    (void)index;
-    return device_fill_thread(context, stop, false, error);
 }
 
 int mappings_load(struct mapping_gpus *gpus, const struct stasis_cu_checkpoint_storage *storage,
@@ -224,14 +216,18 @@ int mappings_load(struct mapping_gpus *gpus, const struct stasis_cu_checkpoint_s
                   const struct cuda_device_map *map, struct error *error)
 {
     struct filling filling = {.inner = inner};
-    int r;
+    /* This also brings a source back after an interrupted checkpoint. */
+    struct device_fill fill = {.gpus = &gpus->gpus,
+                               .bulk = bulk,
+                               .find = locate_stored_extent,
+                               .context = &filling,
+                               .threads = STORED_SHARDS,
+                               .ignores_interrupts = true};
+    int r = plan_filling(&gpus->gpus, storage, objects, map, &filling, error);
 
-    filling.fill = (struct device_fill){
-        .gpus = &gpus->gpus, .bulk = bulk, .find = locate_stored_extent, .context = &filling};
-    r = plan_filling(&gpus->gpus, storage, objects, map, &filling, error);
     if (r == 0)
-        r = parallel_run(STORED_SHARDS, run_fill_thread, &filling.fill, error);
-    if (r < 0 || atomic_load(&filling.fill.done) == filling.fill.total)
+        r = device_fill_run(&fill, error);
+    if (r < 0 || fill.done == filling.total)
         return r;
     (void)error_set(error, "snapshot-extents", 0, "The snapshot lacks device memory of process %d",
                     (int)inner);

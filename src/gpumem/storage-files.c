@@ -144,22 +144,17 @@ static int adopt_process(int directory, const char *name, struct bulk_writer *bu
     CLEANUP(close_fd) int own = file_open_beneath(directory, path, O_RDONLY | O_DIRECTORY, 0);
     CLEANUP(free_bulk) struct bulk *stored = NULL;
     uint32_t numbers[MANIFEST_SHARDS_MAXIMUM];
-    struct extent_cursor cursor;
-    struct extent extent;
     int r = own < 0 ? error_set(error, "snapshot-read", own, "Can't open '%s'", path)
                     : bulk_open_directory(own, &stored, error);
 
     if (r == 0)
-        r = adopt_shards(own, (unsigned)bulk_index(stored)->shards.count, bulk, numbers, error);
-    if (r < 0)
-        return r;
-    extent_cursor_slice(bulk_index(stored), 0, bulk_index(stored)->count, &cursor);
-    while ((r = extent_cursor_next(&cursor, &extent, error)) > 0) {
+        r = adopt_shards(own, (unsigned)stored->index.shards.count, bulk, numbers, error);
+    for (size_t i = 0; r == 0 && i < stored->index.count; i++) {
+        struct extent extent = stored->index.extents[i];
+
         if (extent.form != EXTENT_ZERO)
             extent.shard = numbers[extent.shard];
         r = bulk_writer_add(bulk, &extent, error);
-        if (r < 0)
-            return r;
     }
     if (r == 0)
         r = directory_remove_all(directory, path);

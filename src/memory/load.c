@@ -12,21 +12,16 @@
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
-#include "basic/interrupt.h"
 #include "basic/text.h"
-#include "bulk/read-queue.h"
+#include "bulk/load.h"
 #include "copy/engine.h"
 #include "copy/helper.h"
-#include "copy/parallel.h"
 #include "criu/images/memory.h"
 #include "cuda/huge-pages.h"
 #include "memory/huge-pages.h"
 #include "proc/process.h"
 
-enum {
-    SLICE_EXTENTS = 16,             /* extents that a thread takes from the queue at a time */
-    HUGE_PAGES_MINIMUM = 256 << 20, /* for less memory, the machine's setting stays as it is */
-};
+enum { HUGE_PAGES_MINIMUM = 256 << 20 /* for less, the machine's setting stays as it is */ };
 
 struct destination {
     pid_t pid;
@@ -40,6 +35,7 @@ struct destination {
 /* The kernel reuses the pid of a process that has ended, and an attacker may wait for that. The
  * pidfd and the start time make sure that memory only goes to the process that was restored. */
 struct open_process {
+    const struct loading *loading;
     struct destination *destination;
     int pidfd;
     struct collapse_pace pace;
@@ -47,14 +43,10 @@ struct open_process {
 
 struct loading {
     const struct memory_load *load;
-    const struct extent_index *index;
-    const struct progress *progress;
     struct destination *destinations;
     size_t count;
-    uint64_t first, end; /* numbers of the extents that are loaded */
-    uint64_t total;      /* their bytes */
-    bool collapses;      /* the threads ask for huge pages themselves (copy/collapse.h) */
-    atomic_uint_least64_t next, done;
+    const struct extent *first, *end; /* the extents that are loaded */
+    uint64_t total;                   /* their bytes */
 };
 
 static int compare_owners(const void *a, const void *b)
@@ -161,23 +153,50 @@ static int verify_process(struct open_process *open_process, struct destination 
                            (int)destination->pid);
 }
 
-static int load_extent(struct loading *loading, const struct extent *extent,
-                       struct open_process *open_process, struct read_queue *queue,
-                       struct error *error)
+static int select_memory(void *context, const struct extent *extent, struct error *error)
 {
-    struct destination *destination = find_destination(loading, extent);
-    const void *data;
+    const struct loading *loading = context;
+    CLEANUP(free_ptr) char *name = NULL;
+
+    if (extent < loading->first || extent >= loading->end)
+        return 0;
+    if (find_destination(loading, extent))
+        return 1;
+    name = extent_describe(extent);
+    (void)error_set(error, "snapshot-extents", 0, "No restored process has %s", name);
+    return -EBADMSG;
+}
+
+static int open_memory_thread(void *context, unsigned index, const atomic_bool *stop,
+                              void **ret_thread, struct error *error)
+{
+    struct open_process *open_process = allocate(sizeof *open_process);
+
+    (void)index;
+    (void)stop;
+    (void)error;
+    *open_process = (struct open_process){.loading = context, .pidfd = -1};
+    *ret_thread = open_process;
+    return 0;
+}
+
+static int close_memory_thread(void *thread, struct error *error)
+{
+    (void)error;
+    close_open_process(thread);
+    free(thread);
+    return 0;
+}
+
+static int write_memory_extent(void *thread, const struct extent *extent, const void *data,
+                               struct error *error)
+{
+    struct open_process *open_process = thread;
+    struct destination *destination = find_destination(open_process->loading, extent);
     int r;
 
-    if (!destination) {
-        CLEANUP(free_ptr) char *name = extent_describe(extent);
-
-        (void)error_set(error, "snapshot-extents", 0, "No restored process has %s", name);
-        return -EBADMSG;
-    }
-    r = read_queue_next(queue, &data, error);
-    if (r < 0 || !data) /* a new mapping already reads as zero */
-        return r;
+    if (!data) /* a new mapping already reads as zero */
+        return 0;
     r = verify_process(open_process, destination, error);
     return r < 0 ? r : write_process_memory(destination, extent, data, error);
 }
@@ -194,9 +213,10 @@ static size_t count_adjacent(const struct extent *extents, size_t count)
 }
 
 /* Gets huge pages for memory that these extents will fill completely. */
-static int prepare_pages(const struct loading *loading, const struct extent *extents, size_t count,
-                         struct open_process *open_process, struct error *error)
+static int prepare_pages(void *thread, const struct extent *extents, size_t count,
+                         struct error *error)
 {
+    struct open_process *open_process = thread;
     size_t adjacent;
     int r = 0;
 
@@ -210,7 +230,7 @@ static int prepare_pages(const struct loading *loading, const struct extent *ext
             continue;
         whole.length =
             extents[i + adjacent - 1].start + extents[i + adjacent - 1].length - whole.start;
-        destination = find_destination(loading, &whole);
+        destination = find_destination(open_process->loading, &whole);
         if (!destination || atomic_load(&destination->small_pages))
             continue;
         address = find_address(destination, &whole);
@@ -218,66 +238,6 @@ static int prepare_pages(const struct loading *loading, const struct extent *ext
         if (r == 0 && huge_pages_provide(&open_process->pace, destination->pid, open_process->pidfd,
                                          address, address + whole.length) < 0)
             atomic_store(&destination->small_pages, true);
-    }
-    return r;
-}
-
-/* Thread 0 is the calling thread: it alone reports progress and receives signals. */
-static int report_progress(struct loading *loading, struct error *error)
-{
-    int r = interrupt_check(error);
-
-    if (r == 0)
-        progress_update(loading->progress, atomic_load(&loading->done), loading->total);
-    return r;
-}
-
-/* Reads up to SLICE_EXTENTS extents, and returns their number. */
-static int read_slice(const struct loading *loading, uint64_t first, struct extent *extents,
-                      struct error *error)
-{
-    struct extent_cursor cursor;
-    uint64_t left = loading->end - first;
-    int count = 0, r;
-
-    extent_cursor_slice(loading->index, first, left < SLICE_EXTENTS ? left : SLICE_EXTENTS,
-                        &cursor);
-    while ((r = extent_cursor_next(&cursor, &extents[count], error)) > 0)
-        count++;
-    return r < 0 ? r : count;
-}
-
-static int load_slice(struct loading *loading, const struct extent *extents, size_t count,
-                      struct open_process *open_process, struct read_queue *queue, bool reports,
-                      struct error *error)
-{
-    int r = loading->collapses ? prepare_pages(loading, extents, count, open_process, error) : 0;
-
-    read_queue_set(queue, extents, count);
-    for (size_t i = 0; r == 0 && i < count; i++) {
-        r = load_extent(loading, &extents[i], open_process, queue, error);
-        (void)atomic_fetch_add(&loading->done, extents[i].length);
-        if (r == 0 && reports)
-            r = report_progress(loading, error);
-    }
-    return r;
-}
-
-static int load_slices(void *context, unsigned index, const atomic_bool *stop, struct error *error)
-{
-    struct loading *loading = context;
-    CLEANUP(free_read_queue) struct read_queue *queue = NULL;
-    CLEANUP(close_open_process) struct open_process open_process = {.pidfd = -1};
-    struct extent extents[SLICE_EXTENTS + 1];
-    int r = read_queue_new(loading->load->bulk, &queue, error);
-
-    while (r == 0 && !atomic_load(stop)) {
-        uint64_t first = atomic_fetch_add(&loading->next, SLICE_EXTENTS);
-        int count = first < loading->end ? read_slice(loading, first, extents, error) : 0;
-
-        if (count <= 0)
-            return count;
-        r = load_slice(loading, extents, (size_t)count, &open_process, queue, index == 0, error);
     }
     return r;
 }
@@ -351,7 +311,7 @@ static int touch_extent(const struct loading *loading, struct extent extent, uin
     struct destination *destination = find_destination(loading, &extent);
     int r;
 
-    if (!destination) /* load_extent() reports it */
+    if (!destination) /* select_memory() reports it */
         return 0;
     extent.start = address;
     extent.length = 1;
@@ -367,69 +327,70 @@ static int touch_extent(const struct loading *loading, struct extent extent, uin
 static int keep_gaps_unallocated(const struct loading *loading, struct error *error)
 {
     CLEANUP(close_open_process) struct open_process open_process = {.pidfd = -1};
-    struct extent extent, previous = {.length = 0};
-    struct extent_cursor cursor;
-    int r;
+    struct extent previous = {.length = 0};
 
-    extent_cursor_slice(loading->index, loading->first, loading->end - loading->first, &cursor);
-    while ((r = extent_cursor_next(&cursor, &extent, error)) >= 0) {
-        bool more = r > 0 && extent.kind != EXTENT_SHARED;
+    for (const struct extent *extent = loading->first;; extent++) {
+        bool more = extent < loading->end && extent->kind != EXTENT_SHARED;
         uint64_t end = previous.start + previous.length;
-        bool gap = !more || extent.owner != previous.owner || extent.start != end;
+        bool gap = !more || extent->owner != previous.owner || extent->start != end;
+        int r;
 
-        if (more && extent.form == EXTENT_ZERO)
+        if (more && extent->form == EXTENT_ZERO)
             continue;
         r = gap && end % HUGE_PAGE ? touch_extent(loading, previous, end - 1, &open_process, error)
                                    : 0;
-        if (r == 0 && gap && more && extent.start % HUGE_PAGE)
-            r = touch_extent(loading, extent, extent.start, &open_process, error);
+        if (r == 0 && gap && more && extent->start % HUGE_PAGE)
+            r = touch_extent(loading, *extent, extent->start, &open_process, error);
         if (r < 0 || !more)
-            break;
-        previous = extent;
+            return r;
+        previous = *extent;
     }
-    return r;
 }
 
 static int run_memory_load(void *context, const struct progress *progress, struct error *error)
 {
-    struct loading *loading = context;
+    const struct loading *loading = context;
+    /* A few threads ask for huge pages themselves (copy/collapse.h). */
+    bool collapses = copy_threads(0) <= COLLAPSE_THREADS_MAXIMUM && huge_pages_on_request();
+    const struct bulk_load load = {.filter = select_memory,
+                                   .sink = {.open = open_memory_thread,
+                                            .close = close_memory_thread,
+                                            .prepare = collapses ? prepare_pages : NULL,
+                                            .write = write_memory_extent},
+                                   .context = context,
+                                   .access = BLOB_QUEUED,
+                                   .progress = progress};
 
-    loading->progress = progress;
-    loading->next = loading->first;
-    loading->collapses = copy_threads(0) <= COLLAPSE_THREADS_MAXIMUM && huge_pages_on_request();
-    return parallel_run(read_queue_threads(loading->load->bulk), load_slices, loading, error);
+    return bulk_load(loading->load->bulk, &load, error);
 }
 
 /* Finds the extents to load, and adds up their bytes. The index is sorted by kind. */
-static int find_extents(struct loading *loading, struct error *error)
+static void find_extents(struct loading *loading)
 {
     const unsigned lowest = loading->load->pool ? EXTENT_FORKED : EXTENT_PROCESS;
     const unsigned highest = loading->load->pool ? EXTENT_FORKED : EXTENT_SHARED;
-    struct extent_cursor cursor;
-    struct extent extent;
-    int r;
+    const struct extent_index *index = &loading->load->bulk->index;
 
-    extent_cursor_slice(loading->index, 0, UINT64_MAX, &cursor);
-    while ((r = extent_cursor_next(&cursor, &extent, error)) > 0 && extent.kind <= highest) {
-        loading->end++;
-        if (extent.kind < lowest)
-            loading->first++;
-        else
-            loading->total += extent.length;
+    for (size_t i = 0; i < index->count && index->extents[i].kind <= highest; i++) {
+        if (index->extents[i].kind < lowest)
+            continue;
+        loading->first = loading->first ? loading->first : &index->extents[i];
+        loading->end = &index->extents[i + 1];
+        loading->total += index->extents[i].length;
     }
-    return r < 0 ? r : 0;
 }
 
 int memory_load(const struct memory_load *load, const struct progress *progress,
                 struct error *error)
 {
     CLEANUP(free_destinations)
-    struct loading loading = {.load = load, .index = bulk_index(load->bulk)};
+    struct loading loading = {.load = load};
     CLEANUP(huge_pages_end) struct huge_pages huge_pages = HUGE_PAGES_INIT;
-    int r = find_extents(&loading, error);
+    int r;
 
-    if (r < 0 || loading.total == 0)
-        return r;
+    find_extents(&loading);
+    if (loading.total == 0)
+        return 0;
     r = load->pool ? find_pool_destinations(&loading, error) : find_destinations(&loading, error);
     if (r < 0)
         return r;

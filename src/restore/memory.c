@@ -17,18 +17,15 @@ static int mark_bulk_memory(const struct restore *restore, struct memory_blocks 
                             struct error *error)
 {
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
-    struct extent_cursor cursor;
-    struct extent extent;
-    int more, r = snapshot_open_bulk(restore->snapshot, &bulk, error);
+    int r = snapshot_open_bulk(restore->snapshot, &bulk, error);
 
-    if (r < 0)
-        return r;
-    extent_cursor_slice(bulk_index(bulk), 0, UINT64_MAX, &cursor);
-    while ((more = extent_cursor_next(&cursor, &extent, error)) > 0) {
-        if (extent.kind == EXTENT_PROCESS || extent.kind == EXTENT_FORKED)
-            memory_blocks_mark(blocks, extent.start, extent.start + extent.length);
+    for (size_t i = 0; r == 0 && i < bulk->index.count; i++) {
+        const struct extent *extent = &bulk->index.extents[i];
+
+        if (extent->kind == EXTENT_PROCESS || extent->kind == EXTENT_FORKED)
+            memory_blocks_mark(blocks, extent->start, extent->start + extent->length);
     }
-    return more;
+    return r;
 }
 
 /* Removes reserved address space without pages from CRIU's images. To restore it, CRIU would need
@@ -69,7 +66,6 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
         r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)
         return r;
-    bulk_map_shards(bulk);
     process = (struct memory_process){.pid = criu.pid, .start_time = criu.start_time};
     load.bulk = bulk;
     load.processes = &process;
@@ -104,7 +100,6 @@ int restore_load_memory(struct restore *restore, struct error *error)
             (struct memory_process){.pid = tree.processes[i].pid,
                                     .inner = restore_saved_pid(restore, &tree.processes[i]),
                                     .start_time = tree.processes[i].start_time};
-    bulk_map_shards(bulk);
     load.bulk = bulk;
     load.processes = processes;
     return memory_load(&load, &progress, error);

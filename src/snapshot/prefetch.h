@@ -6,7 +6,8 @@
 #include "copy/progress.h"
 #include "snapshot/snapshot.h"
 
-/* Reads all files with several threads in a leaf process. "prefetch-memory": the snapshot is larger
- * than the available memory, and was not read. "copy-read", "interrupted". */
+/* Reads all files with several threads in a leaf process. The shards of a remote store are read,
+ * too, but only a cache on the way can keep them. "prefetch-memory": the snapshot is larger than
+ * the available memory, and was not read. "copy-read", and the codes of bulk/load.h. */
 int snapshot_prefetch(const struct snapshot *snapshot, const struct progress *progress,
                       struct error *error);

@@ -12,6 +12,7 @@
 #include "basic/mount.h"
 #include "basic/text.h"
 #include "blob/file.h"
+#include "bulk/bulk.h"
 #include "format/layout.h"
 #include "format/manifest.h"
 #include "snapshot/fetch.h"
@@ -218,6 +219,11 @@ int snapshot_open_file(const struct snapshot *snapshot, const char *path)
     if (fstat(fd, &st) < 0)
         return -errno;
     return S_ISREG(st.st_mode) ? steal_fd(&fd) : -EINVAL;
+}
+
+int snapshot_open_bulk(const struct snapshot *snapshot, struct bulk **ret_bulk, struct error *error)
+{
+    return bulk_open(snapshot_blobs(snapshot), snapshot->manifest, ret_bulk, error);
 }
 
 void snapshot_free(struct snapshot *snapshot)

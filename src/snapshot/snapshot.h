@@ -15,6 +15,7 @@
 #include "basic/error.h"
 
 struct blobs;
+struct bulk;
 struct snapshot;
 struct manifest;
 struct store;
@@ -56,6 +57,10 @@ int snapshot_open_file(const struct snapshot *snapshot, const char *path);
 /* Opens a file that is the same for all processes of this machine that have this snapshot open, so
  * that they can lock it. Returns a descriptor or a negative errno. */
 int snapshot_open_lock(const struct snapshot *snapshot);
+
+/* Opens the bulk data, as bulk_open() does. The snapshot must remain open. */
+int snapshot_open_bulk(const struct snapshot *snapshot, struct bulk **ret_bulk,
+                       struct error *error);
 
 /* Creates a private view of the files for a restore, from which they are read from now on. Other
  * users of the store can't exchange files in it (restore-view.c). Call this before the files are

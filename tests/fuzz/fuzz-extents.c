@@ -3,34 +3,29 @@
  * don't overlap, each of which is found. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 
 #include "basic/cleanup.h"
-#include "basic/file.h"
+#include "basic/text.h"
 #include "format/extents.h"
 #include "fuzz.h"
 
 static void find_again(const struct extent_index *index, const struct extent *extent)
 {
-    struct extent_cursor cursor;
-    struct extent found;
+    const struct extent *first;
+    size_t count = extent_index_find(index, extent->kind, extent->owner, &first);
 
-    must(extent_cursor_find(index, extent->kind, extent->owner, extent->start + extent->length - 1,
-                            1, &cursor, NULL) == 0);
-    must(extent_cursor_next(&cursor, &found, NULL) == 1);
-    must(memcmp(&found, extent, sizeof found) == 0);
-    must(extent_cursor_next(&cursor, &found, NULL) == 0);
+    must(first <= extent && extent < first + count);
+    must(first->kind == extent->kind && first->owner == extent->owner);
+    must(first[count - 1].kind == extent->kind && first[count - 1].owner == extent->owner);
 }
 
 static void check_index(const struct extent_index *index, size_t size)
 {
-    struct extent_cursor cursor;
-    struct extent extent, previous = {0};
-    uint64_t count = 0;
-    int r;
+    struct extent previous = {0};
 
-    extent_cursor_slice(index, 0, UINT64_MAX, &cursor);
-    while ((r = extent_cursor_next(&cursor, &extent, NULL)) > 0) {
+    for (size_t i = 0; i < index->count; i++) {
+        const struct extent extent = index->extents[i];
+
         must(extent.length > 0 && extent.start <= UINT64_MAX - extent.length);
         must(extent_compare(&previous, &extent) < 0);
         must(previous.kind != extent.kind || previous.owner != extent.owner ||
@@ -38,23 +33,22 @@ static void check_index(const struct extent_index *index, size_t size)
         must(extent.form == EXTENT_ZERO ||
              (extent.shard < index->shards.count && extent.length <= EXTENT_STORED_MAXIMUM &&
               extent.offset + extent_padded(&extent) <= index->shards.sizes[extent.shard]));
-        find_again(index, &extent);
+        find_again(index, &index->extents[i]);
         previous = extent;
-        count++;
     }
-    must(r == 0 && count == index->count && (count + 1) * EXTENT_RECORD_BYTES == size);
+    must((index->count + 1) * EXTENT_RECORD_BYTES == size);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const uint64_t sizes[] = {1 << 20, 0, 1 << 30};
-    const struct extent_shards shards = {.sizes = sizes, .count = 3};
-    CLEANUP(close_fd) int fd = memfd_create("index", MFD_CLOEXEC);
+    struct extent_index index = {.shards = {.sizes = sizes, .count = 3}};
+    CLEANUP(free_ptr) void *records = allocate(size ? size : 1);
     struct error error = ERROR_INIT;
-    struct extent_index index;
 
-    must(fd >= 0 && file_write_all(fd, data, size) == 0);
-    if (extent_index_open(fd, &shards, &index, &error) == 0) {
+    if (size > 0)
+        memcpy(records, data, size);
+    if (extent_index_parse(records, size, &index, &error) == 0) {
         check_index(&index, size);
         return 0;
     }

@@ -447,8 +447,7 @@ static void test_bulk_data(void **state)
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
     CLEANUP(free_ptr) char *data = malloc(1048576);
     CLEANUP(free_ptr) char *expected = malloc(1048576);
-    struct extent_cursor cursor;
-    struct extent extent;
+    const struct extent *extent;
     struct error error = ERROR_INIT;
 
     fixture_populate_bulk(writer);
@@ -457,15 +456,13 @@ static void test_bulk_data(void **state)
     assert_int_equal(count_findings(store, "one"), 0);
     snapshot = open_snapshot(store, "one");
     must(snapshot_open_bulk(snapshot, &bulk, &error), &error);
-    must(extent_cursor_find(bulk_index(bulk), EXTENT_DEVICE, 7, 0x700000000000, 1, &cursor, &error),
-         &error);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 1);
-    must(bulk_read_extent(bulk, &extent, data, &error), &error);
+    assert_int_equal(extent_index_find(&bulk->index, EXTENT_DEVICE, 7, &extent), 1);
+    must(fixture_read_extent(bulk, extent, data, &error), &error);
     fixture_fill(expected, 1048576, 3);
     assert_memory_equal(data, expected, 1048576);
     kind->damage(store, "one", "1", "bulk/1");
     assert_int_equal(count_findings(store, "one"), 1);
-    must_refuse(bulk_read_extent(bulk, &extent, data, &error), &error, "snapshot-damaged");
+    must_refuse(fixture_read_extent(bulk, extent, data, &error), &error, "snapshot-damaged");
 }
 
 static void test_given_up(void **state)

@@ -1,5 +1,6 @@
-foreach name : ['bulk', 'direct-reader', 'read-queue', 'shard-window']
+foreach name : ['bulk', 'disk', 'load', 'shard-window']
   test('bulk-' + name,
-    executable('test-bulk-' + name, 'test-' + name + '.c', dependencies: [snapshot_fixture, seccomp]),
-    suite: name == 'bulk' ? ['unit', 'thread'] : 'unit', timeout: 120)
+    executable('test-bulk-' + name, 'test-' + name + '.c', include_directories: '../blob',
+      dependencies: [snapshot_fixture, seccomp]),
+    suite: name in ['bulk', 'load'] ? ['unit', 'thread'] : 'unit', timeout: 120)
 endforeach

@@ -17,7 +17,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "bulk/bulk.h"
+#include "bulk/load.h"
 #include "fixture.h"
 #include "format/manifest.h"
 #include "snapshot/verify.h"
@@ -72,23 +72,21 @@ static struct snapshot *open_snapshot(const struct scene *scene)
     return snapshot;
 }
 
-/* Expects the next extent with the bytes of this seed; 0: zeros. */
-static void expect_extent(const struct bulk *bulk, struct extent_cursor *cursor,
-                          enum extent_kind kind, uint64_t owner, uint64_t start, uint64_t length,
-                          uint64_t seed)
+/* Expects an extent with the bytes of this seed; 0: zeros. */
+static void expect_extent(const struct bulk *bulk, size_t number, enum extent_kind kind,
+                          uint64_t owner, uint64_t start, uint64_t length, uint64_t seed)
 {
     CLEANUP(free_ptr) char *data = malloc(length);
     CLEANUP(free_ptr) char *expected = calloc(1, length);
-    struct extent extent;
+    const struct extent extent = bulk->index.extents[number];
 
-    assert_int_equal(extent_cursor_next(cursor, &extent, NULL), 1);
     assert_int_equal(extent.kind, kind);
     assert_int_equal(extent.owner, owner);
     assert_int_equal(extent.start, start);
     assert_int_equal(extent.length, length);
     if (seed)
         fixture_fill(expected, length, seed);
-    assert_int_equal(bulk_read_extent(bulk, &extent, data, NULL), 0);
+    assert_int_equal(fixture_read_extent(bulk, &bulk->index.extents[number], data, NULL), 0);
     assert_memory_equal(data, expected, length);
 }
 
@@ -96,22 +94,17 @@ static void test_round_trip(void **state)
 {
     CLEANUP(free_snapshot) struct snapshot *snapshot = open_snapshot(*state);
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
-    struct extent_cursor cursor;
-    struct extent extent;
+    const struct extent *extent;
 
     assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
-    assert_int_equal(bulk_index(bulk)->count, 5);
-    extent_cursor_slice(bulk_index(bulk), 0, UINT64_MAX, &cursor);
-    expect_extent(bulk, &cursor, EXTENT_PROCESS, 7, 0x10000, 12288, 1);
-    expect_extent(bulk, &cursor, EXTENT_PROCESS, 7, 0x13000, 12288, 0);
-    expect_extent(bulk, &cursor, EXTENT_PROCESS, 7, 0x20000, 4096, 2);
-    expect_extent(bulk, &cursor, EXTENT_DEVICE, 7, 0x700000000000, 1048576, 3);
-    expect_extent(bulk, &cursor, EXTENT_FILE, 99, 0, 8192, 4);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 0);
-    assert_int_equal(extent_cursor_find(bulk_index(bulk), EXTENT_FILE, 99, 4096, 1, &cursor, NULL),
-                     0);
-    expect_extent(bulk, &cursor, EXTENT_FILE, 99, 0, 8192, 4);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 0);
+    assert_int_equal(bulk->index.count, 5);
+    expect_extent(bulk, 0, EXTENT_PROCESS, 7, 0x10000, 12288, 1);
+    expect_extent(bulk, 1, EXTENT_PROCESS, 7, 0x13000, 12288, 0);
+    expect_extent(bulk, 2, EXTENT_PROCESS, 7, 0x20000, 4096, 2);
+    expect_extent(bulk, 3, EXTENT_DEVICE, 7, 0x700000000000, 1048576, 3);
+    expect_extent(bulk, 4, EXTENT_FILE, 99, 0, 8192, 4);
+    assert_int_equal(extent_index_find(&bulk->index, EXTENT_FILE, 99, &extent), 1);
+    assert_ptr_equal(extent, &bulk->index.extents[4]);
 }
 
 static void test_manifest(void **state)
@@ -135,16 +128,13 @@ static void test_without_bulk_data(void **state)
     struct scene *scene = *state;
     CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
-    struct extent_cursor cursor;
-    struct extent extent;
+    const struct extent *extent;
 
     fixture_snapshot(scene->root, "plain", NULL);
     assert_int_equal(store_materialize(fixture_store(scene->root), "plain", &snapshot, NULL), 0);
     assert_null(json_object_get(snapshot_manifest(snapshot), "bulk"));
     assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
-    assert_int_equal(
-        extent_cursor_find(bulk_index(bulk), EXTENT_PROCESS, 1, 0, 4096, &cursor, NULL), 0);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 0);
+    assert_int_equal(extent_index_find(&bulk->index, EXTENT_PROCESS, 1, &extent), 0);
 }
 
 /* Expects a finding for `path`; NULL: no finding. */
@@ -240,63 +230,74 @@ static void test_damaged_extent_is_not_read(void **state)
     CLEANUP(free_snapshot) struct snapshot *snapshot = open_snapshot(*state);
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
     struct error error = ERROR_INIT;
-    struct extent_cursor cursor;
-    struct extent extent;
+    const struct extent *extent;
     char data[4096];
 
     flip(*state, "bulk/0", 8192);
     assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
-    assert_int_equal(
-        extent_cursor_find(bulk_index(bulk), EXTENT_PROCESS, 7, 0x20000, 1, &cursor, NULL), 0);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 1);
-    assert_int_equal(bulk_read_extent(bulk, &extent, data, &error), -EBADMSG);
+    assert_int_equal(extent_index_find(&bulk->index, EXTENT_PROCESS, 7, &extent), 3);
+    assert_int_equal(fixture_read_extent(bulk, &extent[2], data, &error), -EBADMSG);
     assert_true(error_is(&error, "snapshot-damaged"));
     assert_non_null(strstr(error.message, "memory of process 7 from 0x20000"));
     error_done(&error);
 }
 
-static int view_first_extent(const struct scene *scene, char data[12288], const void **ret_data,
-                             struct error *error)
+static int read_first_extent(const struct scene *scene, char data[12288], struct error *error)
 {
     CLEANUP(free_snapshot) struct snapshot *snapshot = open_snapshot(scene);
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
-    struct extent_cursor cursor;
-    struct extent extent;
-    int r;
 
     assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
-    bulk_map_shards(bulk);
-    extent_cursor_slice(bulk_index(bulk), 0, 1, &cursor);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 1);
-    assert_int_equal(extent.length, 12288);
-    r = bulk_view_extent(bulk, &extent, -1, data, ret_data, error);
-    if (r == 0 && *ret_data != data)
-        memcpy(data, *ret_data, extent.length);
-    return r;
+    assert_int_equal(bulk->index.extents[0].length, 12288);
+    return fixture_read_extent(bulk, bulk->index.extents, data, error);
 }
 
-/* What was checked is in the mapping. A shard that is too short must not be mapped: reading beyond
- * its end would kill the process. */
+/* A shard that is too short must not be read from a mapping: that would kill the process. */
 static void test_mapped_shards(void **state)
 {
     const struct scene *scene = *state;
     CLEANUP(close_fd) int shard = openat(scene->directory, "bulk/0", O_RDWR | O_CLOEXEC);
     char data[12288] = {0}, expected[12288];
     struct error error = ERROR_INIT;
-    const void *seen = NULL;
 
     fixture_fill(expected, sizeof expected, 1);
-    assert_int_equal(view_first_extent(scene, data, &seen, NULL), 0);
-    assert_ptr_not_equal(seen, data);
+    assert_int_equal(read_first_extent(scene, data, NULL), 0);
     assert_memory_equal(data, expected, sizeof data);
     flip(scene, "bulk/0", 12288 + 100);
-    assert_int_equal(view_first_extent(scene, data, &seen, &error), -EBADMSG);
+    assert_int_equal(read_first_extent(scene, data, &error), -EBADMSG);
     assert_true(error_is(&error, "snapshot-damaged"));
     error_done(&error);
     assert_int_equal(ftruncate(shard, 4096), 0);
-    assert_int_equal(view_first_extent(scene, data, &seen, &error), -EBADMSG);
+    assert_int_equal(read_first_extent(scene, data, &error), -EBADMSG);
     assert_non_null(strstr(error.message, "is not complete"));
     error_done(&error);
+}
+
+/* Another user of the store changes the shard when the first extent has been verified. */
+static int change_shard_and_compare(void *context, const struct extent *extent, const void *data,
+                                    struct error *error)
+{
+    char expected[12288];
+
+    (void)error;
+    flip(context, "bulk/0", extent->offset + 100);
+    fixture_fill(expected, sizeof expected, 1);
+    assert_memory_equal(data, expected, sizeof expected);
+    return -ECANCELED;
+}
+
+static void test_checked_bytes_are_used(void **state)
+{
+    CLEANUP(free_snapshot) struct snapshot *snapshot = open_snapshot(*state);
+    CLEANUP(free_bulk) struct bulk *bulk = NULL;
+    const struct bulk_load load = {.sink.write = change_shard_and_compare,
+                                   .context = *state,
+                                   .access = BLOB_QUEUED,
+                                   .threads = 1};
+
+    assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
+    flip(*state, "bulk/index", 64 + 48); /* the checksum of the first extent */
+    assert_int_equal(bulk_load(bulk, &load, NULL), -ECANCELED);
 }
 
 static void test_damaged_index(void **state)
@@ -486,6 +487,7 @@ int main(void)
         TEST(test_several_threads),
         TEST(test_damaged_extent_is_not_read),
         cmocka_unit_test_setup_teardown(test_mapped_shards, set_up_in_memory, tear_down),
+        cmocka_unit_test_setup_teardown(test_checked_bytes_are_used, set_up_in_memory, tear_down),
         TEST(test_damaged_index),
         TEST(test_missing_and_resized),
         TEST(test_missing_index),

@@ -22,6 +22,7 @@
 #include "copy/engine.h"
 #include "fixture.h"
 #include "rootfs/large-files.h"
+#include "snapshot/snapshot.h"
 #include "snapshot/writer.h"
 #include "store/store.h"
 

@@ -51,12 +51,25 @@ static int make_index(const struct extent *extents, size_t count)
     return fd;
 }
 
+/* The index is valid until the next call. */
+static int parse_file(int fd, struct extent_index *index, struct error *error)
+{
+    static void *data;
+    size_t length = (size_t)lseek(fd, 0, SEEK_END);
+
+    free(data);
+    data = allocate(length + 1);
+    assert_int_equal(pread(fd, data, length, 0), length);
+    index->shards = shards;
+    return extent_index_parse(data, length, index, error);
+}
+
 static void expect_code(const struct extent *extents, size_t count, const char *code)
 {
     CLEANUP(close_fd) int fd = make_index(extents, count);
     struct error error = ERROR_INIT;
     struct extent_index index;
-    int r = extent_index_open(fd, &shards, &index, &error);
+    int r = parse_file(fd, &index, &error);
 
     if (!text_equal(error.code, code))
         fail_msg("expected %s, seen %s (%s)", code, error.code, error.message);
@@ -138,7 +151,7 @@ static void test_wrong_files(void **state)
     (void)state;
     for (off_t length = 127; length >= 0; length--) {
         assert_int_equal(ftruncate(fd, length), 0);
-        assert_true(extent_index_open(fd, &shards, &index, &error) < 0);
+        assert_true(parse_file(fd, &index, &error) < 0);
         assert_true(error_is(&error, "snapshot-extents"));
     }
     close_fd(&fd);
@@ -149,11 +162,11 @@ static void test_wrong_files(void **state)
         assert_int_equal(pread(fd, &byte, 1, offset), 1);
         changed = (char)(byte + 1);
         assert_int_equal(pwrite(fd, &changed, 1, offset), 1);
-        assert_true(extent_index_open(fd, &shards, &index, &error) < 0);
+        assert_true(parse_file(fd, &index, &error) < 0);
         assert_true(error_is(&error, offset == 15 ? "snapshot-version" : "snapshot-extents"));
         assert_int_equal(pwrite(fd, &byte, 1, offset), 1);
     }
-    assert_int_equal(extent_index_open(fd, &shards, &index, NULL), 0);
+    assert_int_equal(parse_file(fd, &index, NULL), 0);
     error_done(&error);
 }
 
@@ -193,7 +206,6 @@ static void test_sorted_outside_of_memory(void **state)
     CLEANUP(close_fd) int fd = memfd_create("index", MFD_CLOEXEC);
     struct extent_totals totals;
     struct extent_index index;
-    struct extent_cursor cursor;
     struct extent extent;
 
     writer = extent_writer_new(directory);
@@ -205,16 +217,13 @@ static void test_sorted_outside_of_memory(void **state)
     assert_int_equal(extent_writer_finish(writer, fd, &shards, &totals, NULL), 0);
     assert_int_equal(totals.extents, COUNT);
     assert_int_equal(totals.kinds[EXTENT_PROCESS], (uint64_t)COUNT * 0x2000);
-    assert_int_equal(extent_index_open(fd, &shards, &index, NULL), 0);
+    assert_int_equal(parse_file(fd, &index, NULL), 0);
     assert_int_equal(index.count, COUNT);
-    extent_cursor_slice(&index, 0, UINT64_MAX, &cursor);
     for (uint64_t i = 0; i < COUNT; i++) {
         struct extent expected = numbered(i, EACH);
 
-        assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 1);
-        assert_memory_equal(&extent, &expected, sizeof extent);
+        assert_memory_equal(&index.extents[i], &expected, sizeof expected);
     }
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 0);
 }
 
 static void test_writer_refuses(void **state)
@@ -234,60 +243,28 @@ static void test_writer_refuses(void **state)
     error_done(&error);
 }
 
-/* Compares the results of the search with those of a loop over all extents. */
 static void test_find(void **state)
 {
     enum { EACH = 40, COUNT = 200 };
-    struct extent extents[COUNT], found;
+    struct extent extents[COUNT];
+    const struct extent *found;
     CLEANUP(close_fd) int fd = -1;
     struct extent_index index;
-    struct extent_cursor cursor;
-    uint64_t random = 5;
 
     (void)state;
     for (uint64_t i = 0; i < COUNT; i++)
         extents[i] = numbered(i, EACH);
     fd = make_index(extents, COUNT);
-    assert_int_equal(extent_index_open(fd, &shards, &index, NULL), 0);
-    for (int round = 0; round < 2000; round++) {
-        uint64_t owner = fixture_random(&random) % 7;
-        uint64_t start = fixture_random(&random) % (EACH * 0x3000 + 0x5000);
-        uint64_t length = fixture_random(&random) % 0x8000;
+    assert_int_equal(parse_file(fd, &index, NULL), 0);
+    for (uint64_t owner = 0; owner < 7; owner++) {
+        size_t count = extent_index_find(&index, EXTENT_PROCESS, owner, &found);
 
-        assert_int_equal(
-            extent_cursor_find(&index, EXTENT_PROCESS, owner, start, length, &cursor, NULL), 0);
-        for (size_t i = 0; i < COUNT; i++) {
-            if (!length || extents[i].owner != owner || extents[i].start >= start + length ||
-                extents[i].start + extents[i].length <= start)
-                continue;
-            assert_int_equal(extent_cursor_next(&cursor, &found, NULL), 1);
-            assert_memory_equal(&found, &extents[i], sizeof found);
-        }
-        assert_int_equal(extent_cursor_next(&cursor, &found, NULL), 0);
+        assert_int_equal(count, owner >= 1 && owner <= 5 ? EACH : 0);
+        if (count > 0)
+            assert_memory_equal(found, &extents[(owner - 1) * EACH], EACH * sizeof *found);
     }
-    assert_int_equal(extent_cursor_find(&index, EXTENT_DEVICE, 1, 0, 0x1000, &cursor, NULL), 0);
-    assert_int_equal(extent_cursor_next(&cursor, &found, NULL), 0);
-}
-
-/* Extents are checked again when they are read, because the file may have changed since it was
- * opened. */
-static void test_changed_meanwhile(void **state)
-{
-    struct extent extents[] = {plain(1, 0x1000, 0x1000, 0), plain(1, 0x4000, 0x1000, 0)};
-    CLEANUP(close_fd) int fd = make_index(extents, 2);
-    unsigned char record[EXTENT_RECORD_BYTES];
-    struct extent_index index;
-    struct extent_cursor cursor;
-    struct extent extent;
-
-    (void)state;
-    assert_int_equal(extent_index_open(fd, &shards, &index, NULL), 0);
-    extents[1].shard = 5;
-    extent_encode(&extents[1], record);
-    assert_int_equal(pwrite(fd, record, sizeof record, 2 * sizeof record), sizeof record);
-    extent_cursor_slice(&index, 0, 2, &cursor);
-    assert_int_equal(extent_cursor_next(&cursor, &extent, NULL), 1);
-    assert_true(extent_cursor_next(&cursor, &extent, NULL) < 0);
+    assert_int_equal(extent_index_find(&index, EXTENT_PROCESS, UINT64_MAX, &found), 0);
+    assert_int_equal(extent_index_find(&index, EXTENT_DEVICE, 1, &found), 0);
 }
 
 static int set_up(void **state)
@@ -312,7 +289,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_sorted_outside_of_memory, set_up, tear_down),
         cmocka_unit_test(test_writer_refuses),
         cmocka_unit_test(test_find),
-        cmocka_unit_test(test_changed_meanwhile),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

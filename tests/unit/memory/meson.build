@@ -1,7 +1,7 @@
 foreach name : ['select', 'save']
   test('memory-' + name,
     executable('test-' + name, 'test-' + name + '.c',
-      dependencies: [basic, proc, snapshot, memory, jansson, cmocka]),
+      dependencies: [basic, proc, snapshot_fixture, memory, jansson]),
     suite: 'unit')
 endforeach
 test('memory-load',

@@ -22,6 +22,7 @@
 #include "fixture.h"
 #include "memory/load.h"
 #include "proc/process.h"
+#include "snapshot/snapshot.h"
 
 enum {
     PAGE = 4096,

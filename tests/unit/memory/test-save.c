@@ -15,6 +15,7 @@
 
 #include "basic/file.h"
 #include "bulk/bulk.h"
+#include "fixture.h"
 #include "memory/save.h"
 
 enum { PAGE = 4096, RANGES = 20000 };
@@ -97,17 +98,16 @@ static void expect_saved(int directory, uint64_t size)
 {
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
     CLEANUP(free_ptr) char *data = calloc(1, EXTENT_STORED_MAXIMUM);
-    struct extent_cursor cursor;
-    struct extent extent;
     uint64_t found = 0;
 
     assert_int_equal(bulk_open_directory(directory, &bulk, NULL), 0);
-    extent_cursor_slice(bulk_index(bulk), 0, bulk_index(bulk)->count, &cursor);
-    while (extent_cursor_next(&cursor, &extent, NULL) > 0) {
+    for (size_t i = 0; i < bulk->index.count; i++) {
+        const struct extent extent = bulk->index.extents[i];
+
         if (extent.form == EXTENT_ZERO)
             memset(data, 0, EXTENT_STORED_MAXIMUM);
         else
-            assert_int_equal(bulk_read_extent(bulk, &extent, data, NULL), 0);
+            assert_int_equal(fixture_read_extent(bulk, &bulk->index.extents[i], data, NULL), 0);
         for (uint64_t done = 0, step; done < extent.length; done += step) {
             step = extent.length - done < EXTENT_STORED_MAXIMUM ? extent.length - done
                                                                 : EXTENT_STORED_MAXIMUM;

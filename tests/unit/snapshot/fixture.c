@@ -12,6 +12,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
+#include "bulk/load.h"
 
 #define MUST(condition)                                                               \
     do {                                                                              \
@@ -151,6 +152,42 @@ void fixture_extent(struct bulk_writer *bulk, unsigned shard, enum extent_kind k
     MUST(pwrite(fd, data, length, st.st_size) == (ssize_t)length);
     MUST(digest_bytes(data, length, &extent.digest) == 0);
     MUST(bulk_writer_add(bulk, &extent, NULL) == 0);
+}
+
+struct wanted_extent {
+    const struct extent *extent;
+    void *data;
+};
+
+static int select_wanted(void *context, const struct extent *extent, struct error *error)
+{
+    (void)error;
+    return extent == ((struct wanted_extent *)context)->extent;
+}
+
+static int keep_wanted(void *context, const struct extent *extent, const void *data,
+                       struct error *error)
+{
+    struct wanted_extent *wanted = context;
+
+    (void)error;
+    if (data)
+        memcpy(wanted->data, data, extent->length);
+    else
+        memset(wanted->data, 0, extent->length);
+    return 0;
+}
+
+int fixture_read_extent(const struct bulk *bulk, const struct extent *extent, void *data,
+                        struct error *error)
+{
+    const struct bulk_load load = {.filter = select_wanted,
+                                   .sink.write = keep_wanted,
+                                   .context = &(struct wanted_extent){extent, data},
+                                   .access = BLOB_QUEUED,
+                                   .threads = 1};
+
+    return bulk_load(bulk, &load, error);
 }
 
 struct bulk_writer *fixture_begin_bulk(struct snapshot_writer *writer, unsigned shards)

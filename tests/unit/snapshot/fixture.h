@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "bulk/bulk.h"
 #include "bulk/writer.h"
 #include "snapshot/writer.h"
 #include "store/store.h"
@@ -39,6 +40,10 @@ void fixture_snapshot(const char *root, const char *id, const char *created);
 struct bulk_writer *fixture_begin_bulk(struct snapshot_writer *writer, unsigned shards);
 void fixture_extent(struct bulk_writer *bulk, unsigned shard, enum extent_kind kind, uint64_t owner,
                     uint64_t start, uint64_t length, uint64_t seed);
+
+/* Loads one element of the index into `data`, and returns the result of bulk_load(). */
+int fixture_read_extent(const struct bulk *bulk, const struct extent *extent, void *data,
+                        struct error *error);
 
 /* Adds bulk data in two shards: memory of process 7, with 12 288 bytes at 0x10000 (seed 1), the
  * same number of zeros after them, and 4 096 bytes at 0x20000 (seed 2); its device memory, with 1

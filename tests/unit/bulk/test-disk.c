@@ -12,10 +12,10 @@
 #include <string.h>
 
 #include "basic/text.h"
-#include "bulk/direct-reader.h"
-#include "bulk/read-queue.h"
-#include "bulk/writer.h"
+#include "bulk/load.h"
 #include "fixture.h"
+#include "page-cache.h"
+#include "snapshot/prefetch.h"
 #include "snapshot/read-ahead.h"
 
 enum { COUNT = 80, MIB = 1 << 20 };
@@ -24,7 +24,7 @@ static char *root;
 static struct snapshot *snapshot;
 static int shard;
 
-/* Too small for a direct read, too large for the queue, or neither. */
+/* Too small for a direct read, larger than a joined read, or neither. */
 static size_t length_of(size_t number)
 {
     return number % 7 == 3 ? 4096 : number % 7 == 5 ? 2 * MIB : MIB;
@@ -72,42 +72,57 @@ static void drop_pages(void)
     assert_int_equal(posix_fadvise(shard, 0, 0, POSIX_FADV_DONTNEED), 0);
 }
 
-/* Returns the number of extents that were read before an error. */
-static size_t read_all_extents(void)
+static int compare_extent(void *context, const struct extent *extent, const void *data,
+                          struct error *error)
 {
-    CLEANUP(free_bulk) struct bulk *bulk = NULL;
-    CLEANUP(free_read_queue) struct read_queue *queue = NULL;
     CLEANUP(free_ptr) char *expected = allocate(2 * MIB);
-    struct extent extents[COUNT];
-    struct extent_cursor cursor;
+    size_t i = extent->start / (4 * MIB) - 1;
+    bool *seen = context;
 
-    drop_pages();
-    assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
-    assert_int_equal(read_queue_new(bulk, &queue, NULL), 0);
-    extent_cursor_slice(bulk_index(bulk), 0, COUNT, &cursor);
-    for (size_t i = 0; i < COUNT; i++)
-        assert_int_equal(extent_cursor_next(&cursor, &extents[i], NULL), 1);
-    for (size_t i = 0; i < COUNT; i++) {
-        const void *data;
-
-        if (i % 20 == 0)
-            read_queue_set(queue, extents + i, 20);
-        if (read_queue_next(queue, &data, NULL) < 0)
-            return i;
-        fixture_fill(expected, length_of(i), i % 11);
-        assert_true(i % 11 ? memcmp(data, expected, length_of(i)) == 0 : !data);
-    }
-    return COUNT;
+    (void)error;
+    fixture_fill(expected, length_of(i), i % 11);
+    assert_true(i % 11 ? memcmp(data, expected, length_of(i)) == 0 : !data);
+    assert_false(seen[i]);
+    seen[i] = true;
+    return 0;
 }
 
-static void extents_are_verified_in_order(void **state)
+static int select_first_five(void *context, const struct extent *extent, struct error *error)
 {
+    (void)context;
+    (void)error;
+    return extent->start <= 5 * 4 * MIB;
+}
+
+static void extents_are_verified(void **state)
+{
+    CLEANUP(free_bulk) struct bulk *bulk = NULL;
+    bool seen[COUNT] = {false};
+    struct bulk_load load = {
+        .sink.write = compare_extent, .context = seen, .access = BLOB_QUEUED, .threads = 1};
+    struct error error = ERROR_INIT;
+
     (void)state;
-    assert_int_equal(read_all_extents(), COUNT);
-    assert_int_equal(ftruncate(shard, 2 * MIB + MIB / 2), 0);
-    assert_int_equal(read_all_extents(), 4);
+    drop_pages();
+    assert_int_equal(snapshot_open_bulk(snapshot, &bulk, NULL), 0);
+    assert_int_equal(bulk_load(bulk, &load, NULL), 0);
+    assert_null(memchr(seen, false, sizeof seen));
+
+    load.filter = select_first_five;
+    memset(seen, 0, sizeof seen);
     assert_int_equal(pwrite(shard, "damage", 6, MIB + 5), 6);
-    assert_int_equal(read_all_extents(), 2);
+    drop_pages();
+    assert_int_equal(bulk_load(bulk, &load, &error), -EBADMSG);
+    assert_non_null(strstr(error.message, "checksum: memory of process 7 from 0xc00000 "));
+    assert_false(seen[2]);
+
+    memset(seen, 0, sizeof seen);
+    assert_int_equal(ftruncate(shard, MIB + MIB / 2), 0);
+    drop_pages();
+    assert_int_equal(bulk_load(bulk, &load, &error), -EBADMSG);
+    assert_non_null(strstr(error.message, "is not complete"));
+    assert_null(memchr(seen + 2, true, COUNT - 2));
+    error_done(&error);
 }
 
 static void also_without_io_uring(void **state)
@@ -118,7 +133,7 @@ static void also_without_io_uring(void **state)
                      0);
     assert_int_equal(seccomp_load(filter), 0);
     seccomp_release(filter);
-    extents_are_verified_in_order(state);
+    extents_are_verified(state);
 }
 
 static void memory_is_read_ahead(void **state)
@@ -138,12 +153,21 @@ static void memory_is_read_ahead(void **state)
     assert_true(page_is_cached(shard, 60 * MIB));
 }
 
+static void shards_are_prefetched(void **state)
+{
+    (void)state;
+    drop_pages();
+    assert_int_equal(snapshot_prefetch(snapshot, NULL, NULL), 0);
+    for (uint64_t offset = 0; offset < (uint64_t)lseek(shard, 0, SEEK_END); offset += MIB)
+        assert_true(page_is_cached(shard, offset));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(shards_are_prefetched, make_snapshot, remove_snapshot),
         cmocka_unit_test_setup_teardown(memory_is_read_ahead, make_snapshot, remove_snapshot),
-        cmocka_unit_test_setup_teardown(extents_are_verified_in_order, make_snapshot,
-                                        remove_snapshot),
+        cmocka_unit_test_setup_teardown(extents_are_verified, make_snapshot, remove_snapshot),
         cmocka_unit_test_setup_teardown(also_without_io_uring, make_snapshot, remove_snapshot),
     };
 
