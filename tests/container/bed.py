@@ -217,6 +217,7 @@ class Container:
             pass
         if part not in self.text():
             raise Failure(f"expected {part!r} in the output of {self.id}, "
+                          f"which {'still runs' if self.alive() else f'has ended ({self.status()})'}, "
                           f"seen {self.text()[-500:]!r}")
         return self.text()
 

@@ -123,13 +123,14 @@ def save_logs(folder, tree, watched):
 
 
 def own_programs(build):
-    """Without the one that is part of each workload: other tests may be saving it."""
-    names = {path.name for path in (build / "src").rglob("*") if path.is_file() and os.access(path, os.X_OK)}
-    return {name for name in names if ".so" not in name} - {"stasis-root"} | {"criu", "criu.bin"}
+    """{name: file with its symbols}. Not the one that is part of each workload: other tests may be saving it."""
+    built = {path.name: path for path in (build / "src").rglob("*")
+             if path.is_file() and os.access(path, os.X_OK) and ".so" not in path.name and path.name != "stasis-root"}
+    return {**built, "criu": None, "criu.bin": None}
 
 
 def find_program(pid, names):
-    """(address, path) of the mapping of one of these programs. A bundle starts them by its loader."""
+    """(address, path) of the mapping of one of these programs. A bundle starts stripped copies by its loader."""
     for fields in map(str.split, read(f"/proc/{pid}/maps").splitlines()):
         if len(fields) == 6 and int(fields[2], 16) == 0 and os.path.basename(fields[5]) in names:
             return int(fields[0].partition("-")[0], 16), fields[5]
@@ -146,10 +147,11 @@ def save_user_stacks(folder, tree, names):
         if status.get("TracerPid") != "0" or status["State"][0] in "DZ" or not (found := find_program(pid, names)):
             continue
         address, path = found
+        symbols = names[os.path.basename(path)] or f"/proc/{pid}/root{path}"
         commands = ["-ex", "thread apply all backtrace 40"]
         with contextlib.suppress(OSError):
             if os.readlink(f"/proc/{pid}/exe") != path:
-                commands[:0] = ["-ex", f"add-symbol-file /proc/{pid}/root{path} -o {address:#x}"]
+                commands[:0] = ["-ex", f"add-symbol-file {symbols} -o {address:#x}"]
         with open(folder / f"stack-{pid}-{os.path.basename(path)}.txt", "wb") as output:
             try:
                 subprocess.run(["gdb", "-batch", "-nx", "-iex", "set debuginfod enabled off", "-iex",
