@@ -16,7 +16,7 @@ import tarfile
 
 import pytest
 
-from harness import SOURCE, Failure, Skip, program
+from harness import SOURCE, Failure, Skip, program, wait_until
 from harness.plugin import needs_root
 from harness.snapshotctl import Log, Snapshotctl, Workload
 
@@ -59,15 +59,20 @@ def refuse_alone(criu):
         raise Failure(f"expected CRIU to miss a plugin: status {done.returncode}, {done.stderr[-1500:]}")
 
 
+def takes(lock):
+    try:
+        lock.bind("\0" + str(DIRECTORY))
+    except OSError:
+        return False
+    return True
+
+
 @pytest.fixture(name="directory", scope="module")
 def directory_in_snapshots():
-    """One run at a time. The kernel gives the name back however this one ends, so what lies there
-    then is a leftover, and no reason to skip."""
+    """One suite at a time. The kernel gives the name back however this one ends, so what lies there
+    then is a leftover."""
     with socket.socket(socket.AF_UNIX) as lock:
-        try:
-            lock.bind("\0" + str(DIRECTORY))
-        except OSError:
-            raise Skip(f"another run uses {DIRECTORY}") from None
+        wait_until(lambda: takes(lock), f"the end of another suite that uses {DIRECTORY}", poll=0.1)
         if DIRECTORY.exists():
             shutil.rmtree(DIRECTORY)
         yield DIRECTORY

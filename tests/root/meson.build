@@ -225,6 +225,9 @@ test(
 test('criu died', python, args: [harness, files('criu-died.py')], depends: snapshotctl, suite: 'root',
   protocol: 'tap', timeout: 300)
 
+test('releases', python, args: [harness, files('releases.py')], depends: snapshotctl, suite: 'root',
+  protocol: 'tap', timeout: 600)
+
 test('released', python, args: [harness, files('released.py')], depends: snapshotctl, suite: 'root',
   protocol: 'tap', timeout: 120)
 

@@ -1,0 +1,186 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Today's programs open the records and snapshots of each release: tests/fixtures/README.md."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import sys
+import tarfile
+
+import pytest
+from formats import MACHINE_LACKS, directory_in_snapshots  # noqa: F401 (a fixture)
+
+from harness import SOURCE, Skip, alive, contains, equal, program, read
+from harness.plugin import needs_root
+from harness.snapshotctl import Snapshotctl, expect_gone
+
+FIXTURES = SOURCE / "tests/fixtures"
+sys.path.append(str(FIXTURES))
+from scene import CUDA_WORKLOAD, DIRECTORY, LARGE_FILE, container  # noqa: E402
+
+pytestmark = needs_root
+ROOT = DIRECTORY / "root"
+# What a record has of processes that existed only on the machine of the release.
+IDENTITIES = ("keeper", "keeper_start", "root", "root_start", "main", "main_start", "pid", "start")
+
+
+def archives(name):
+    found = sorted(FIXTURES.glob(f"release-*/{name}.tar.xz"))
+    assert found, name
+    return pytest.mark.parametrize("archive", found, ids=lambda path: path.parent.name)
+
+
+def unpack(archive, directory=DIRECTORY):
+    with tarfile.open(archive) as tar:
+        tar.extractall(directory)
+    return directory
+
+
+def unpack_records(archive):
+    """A record knows its store by the inode, which an archive can't keep."""
+    path = unpack(archive) / "root/.workloads/run/record.json"
+    path.write_text(re.sub(r'("saved_in_inode": )\d+', rf"\g<1>{ROOT.stat().st_ino}", path.read_text()))
+
+
+@pytest.fixture(name="product")
+def product_in_directory(directory):
+    directory.mkdir()
+    directory.chmod(0o755)
+    product = Snapshotctl(program("src/cli/snapshotctl"), str(ROOT))
+    yield product
+    for workload in ROOT.glob(".workloads/*"):
+        product.start("stop", "--timeout", "0", workload.name)
+    shutil.rmtree(directory)
+
+
+def load(path):
+    return json.loads(path.read_text())
+
+
+def listed(product):
+    return {workload["name"]: workload for workload in product.call("ps")["workloads"]}
+
+
+def with_identities(old, new):
+    """The old record, about the processes of the new one. It gets no key that it did not have."""
+    return {key: new[key] if key in IDENTITIES else value for key, value in old.items()}
+
+
+def replace_record(old_root, name):
+    path = ROOT / ".workloads" / name / "record.json"
+    path.write_text(json.dumps(with_identities(load(old_root / path.relative_to(ROOT)), load(path))))
+    return load(path)
+
+
+def restore(product, *arguments):
+    done = product.start("restore", *arguments)
+    code = re.search(r"^\s*code: (\S+)$", done.stderr, re.M)
+    if code and code[1] in MACHINE_LACKS:
+        raise Skip(code[1])
+    equal(done.returncode, 0, done.stderr)
+    return json.loads(done.stdout)
+
+
+@archives("records")
+def test_ended_workloads(product, archive):
+    # The one that was running has ended with its machine, and the snapshot of the saved one is deleted.
+    unpack_records(archive)
+    equal({name: (one["state"], one.get("status"), one["command"]) for name, one in listed(product).items()},
+          {name: (state, status, [f"{DIRECTORY}/counter"]) for name, state, status in
+           (("running", "ended", None), ("ended", "ended", 143), ("run", "ended", 137))})
+    contains(product.start("logs", "ended").stdout, "ok  0000")
+
+
+@archives("records")
+def test_saved_workload(product, archive):
+    # A restore takes its name.
+    unpack_records(archive)
+    unpack(FIXTURES / "format-1/run.tar.xz")
+    equal(listed(product)["run"]["state"], "saved")
+    equal(restore(product, "run", "--detach")["name"], "run")
+
+
+@archives("records")
+def test_running_workload(product, archive, folder):
+    # It has been running since before the upgrade.
+    source = product.run("running", [], ["sh", "-c", "echo ready; exec sleep 1000"])
+    source.wait_ready()
+    replace_record(unpack(archive, folder) / "root", "running")
+    seen = listed(product)["running"]
+    equal((seen["state"], seen["pid"], seen["command"]), ("running", source.pid, [f"{DIRECTORY}/counter"]))
+    product.checkpoint("running")
+    expect_gone(source)
+    copy = product.restore("running")
+    equal((copy.name, alive(copy.pid)), ("running", True))
+
+
+@pytest.fixture(name="driver")
+def stand_in_for_the_driver(monkeypatch, folder):
+    (folder / "machine").touch()
+    monkeypatch.setenv("LD_LIBRARY_PATH", program("tests/lib/fake-cuda"))
+    monkeypatch.setenv("FAKE_CUDA_CONFIG", str(folder / "machine"))
+
+
+def load_suspension(root, name):
+    return next(record for record in map(load, root.glob(".suspended/*/suspended")) if record["name"] == name)
+
+
+def save_suspension(record):
+    path = ROOT / f".suspended/{record['root']}/suspended"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(json.dumps(record))
+
+
+@archives("suspended")
+def test_suspended_by_the_driver(product, driver, archive, folder):
+    old_root = unpack(archive, folder) / "root"
+    workload = product.run("driver", ["--gpu-memory", "driver"], CUDA_WORKLOAD)
+    workload.wait_ready()
+    product.call("suspend", "driver", "--to", str(folder))
+    replace_record(old_root, "driver")
+    old, new = load_suspension(old_root, "driver"), load_suspension(ROOT, "driver")
+    save_suspension({**with_identities(old, new),
+                     "processes": list(map(with_identities, old["processes"], new["processes"]))})
+    equal(listed(product)["driver"]["state"], "suspended")
+    product.call("resume", "driver")
+    workload.expect(1)
+
+
+@archives("suspended")
+def test_suspended_into_files(product, driver, archive, folder):
+    # The memory belongs to a process that is gone. A resume reads it all the same, for the rest of the tree.
+    old_root = unpack(archive, folder) / "root"
+    files = shutil.copytree(folder / "files", DIRECTORY / "files")
+    product.run("direct", [], ["sh", "-c", "echo ready; exec sleep 1000"]).wait_ready()
+    save_suspension(with_identities(load_suspension(old_root, "direct"), replace_record(old_root, "direct")))
+    equal(listed(product)["direct"]["state"], "suspended")
+    shard = max(files.glob("*/bulk/*"), key=lambda path: path.stat().st_size)
+    sound = shard.read_bytes()
+    shard.write_bytes(b"?" + sound[1:])
+    contains(product.start("resume", "direct").stderr, "code: suspension-damaged")
+    shard.write_bytes(sound)
+    equal(product.call("resume", "direct")["bytes"], 2 << 20)
+    equal((listed(product)["direct"]["state"], os.listdir(files)), ("running", []))
+
+
+@archives("container")
+def test_container_is_read(product, archive):
+    unpack(archive)
+    equal([(one["id"], one["state"]) for one in product.call("list")["snapshots"]], [("container", "complete")])
+    contains(json.dumps(product.call("inspect", "container")), "/counter", "rootfs.tar", "memory-1.tar")
+    product.call("verify", "container")
+
+
+@archives("container")
+@pytest.mark.skipif(not shutil.which("runc"), reason="needs runc")
+def test_container_is_restored(product, archive):
+    unpack(archive)
+    with container() as target:
+        pid = restore(product, "container", "--container-pid", str(target.pid))["pid"]
+        os.kill(pid, signal.SIGUSR1)
+        target.expect_line("ok  0002")
+        root = pathlib.Path(f"/proc/{pid}/root")
+        equal([read(root / name) for name in ("etc/changed", "etc/new", "tmp/new")], ["of the source\n"] * 3)
+        equal(((root / "etc/large").read_bytes() == LARGE_FILE, (root / "etc/removed").exists()), (True, False))
