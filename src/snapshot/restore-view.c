@@ -307,7 +307,7 @@ int restore_view_create(int stored, const struct manifest *manifest, struct rest
     return 0;
 }
 
-static bool is_unchanged(int root, const struct watched_file *file)
+static bool is_still_intact(int root, const struct watched_file *file)
 {
     struct stat st;
 
@@ -337,7 +337,7 @@ static void stop_watching(struct restore_view *view)
 int restore_view_check(struct restore_view *view, struct error *error)
 {
     for (size_t i = 0; i < view->count; i++) {
-        if (!is_unchanged(view->root, &view->files[i]))
+        if (!is_still_intact(view->root, &view->files[i]))
             return error_set(error, "snapshot-read", 0,
                              "Another process has written to '%s' during the restore",
                              view->files[i].path);

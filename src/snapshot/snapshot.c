@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/mount.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 
 #include "basic/file.h"
@@ -17,7 +16,6 @@
 #include "format/manifest.h"
 #include "snapshot/fetch.h"
 #include "snapshot/restore-view.h"
-#include "store/scratch.h"
 #include "store/staging.h"
 #include "store/store.h"
 #include "store/version.h"
@@ -35,17 +33,8 @@ struct snapshot {
     struct manifest *manifest;
 };
 
-static struct snapshot *snapshot_new(void)
-{
-    struct snapshot *snapshot = allocate(sizeof *snapshot);
-
-    *snapshot =
-        (struct snapshot){.directory = -1, .staging = STAGING_INIT, .view = RESTORE_VIEW_INIT};
-    return snapshot;
-}
-
 /* Takes ownership of `fd`. */
-static int open_in_place(struct snapshot *snapshot, int fd, struct error *error)
+static int open_local(struct snapshot *snapshot, int fd, struct error *error)
 {
     snapshot->directory = fd;
     snapshot->blobs = blobs_of_directory(fd);
@@ -77,12 +66,14 @@ static int open_remote(struct snapshot *snapshot, struct store_version *version,
 int store_materialize(struct store *store, const char *reference, struct snapshot **ret_snapshot,
                       struct error *error)
 {
-    CLEANUP(free_snapshot) struct snapshot *snapshot = snapshot_new();
+    CLEANUP(free_snapshot) struct snapshot *snapshot = allocate(sizeof *snapshot);
     CLEANUP(close_version) struct store_version *version = NULL;
-    /* A snapshot may have been moved or copied, so its name in the store overrides the
-     * manifest's. */
-    int r = snapshot_reference_parse(reference, &snapshot->id, &snapshot->version, error);
+    int r;
 
+    *snapshot =
+        (struct snapshot){.directory = -1, .staging = STAGING_INIT, .view = RESTORE_VIEW_INIT};
+    /* A snapshot may have been moved, so its name in the store overrides the manifest's. */
+    r = snapshot_reference_parse(reference, &snapshot->id, &snapshot->version, error);
     if (r == 0 && !snapshot->version)
         r = store_newest(store, snapshot->id, &snapshot->version, error);
     if (r == 0)
@@ -90,29 +81,9 @@ int store_materialize(struct store *store, const char *reference, struct snapsho
     if (r != 0)
         return r;
     r = version->directory < 0 ? open_remote(snapshot, STEAL_PTR(version), error)
-                               : open_in_place(snapshot, steal_fd(&version->directory), error);
+                               : open_local(snapshot, steal_fd(&version->directory), error);
     if (r < 0)
         return r;
-    *ret_snapshot = STEAL_PTR(snapshot);
-    return 0;
-}
-
-int snapshot_open_path(const char *path, struct snapshot **ret_snapshot, struct error *error)
-{
-    CLEANUP(free_snapshot) struct snapshot *snapshot = snapshot_new();
-    int r, fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-    if (fd < 0)
-        return error_set(error, errno == ENOENT ? "snapshot-missing" : "snapshot-read", errno,
-                         "Can't open '%s'", path);
-    /* The lock keeps the snapshot from being deleted. Not all file systems have locks, so it is
-     * optional. */
-    (void)snapshot_lock(fd, LOCK_SH | LOCK_NB);
-    r = open_in_place(snapshot, fd, error);
-    if (r < 0)
-        return r;
-    snapshot->id = text_copy(snapshot->manifest->id);
-    snapshot->version = text_copy(snapshot->manifest->version);
     *ret_snapshot = STEAL_PTR(snapshot);
     return 0;
 }

@@ -31,9 +31,6 @@ struct store;
 int store_materialize(struct store *store, const char *reference, struct snapshot **ret_snapshot,
                       struct error *error);
 
-/* The same for the directory of a snapshot outside of a store. */
-int snapshot_open_path(const char *path, struct snapshot **ret_snapshot, struct error *error);
-
 /* Properties of the snapshot. All pointers and descriptors belong to it. */
 const char *snapshot_path(const struct snapshot *snapshot); /* absolute */
 int snapshot_directory(const struct snapshot *snapshot);    /* to read files from: store or view */

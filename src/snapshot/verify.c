@@ -136,24 +136,6 @@ static int check_entry(const struct manifest *manifest, const struct tree_entry 
     return 0;
 }
 
-static const struct tree_entry *find_tree_entry(const struct tree *tree, const char *path)
-{
-    size_t low = 0, high = tree->count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        int order = strcmp(tree->entries[middle].path, path);
-
-        if (order == 0)
-            return &tree->entries[middle];
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return NULL;
-}
-
 /* `elsewhere`: the shards are in a remote store, from which bulk_verify() reads them. */
 static int check_missing(const struct manifest *manifest, const struct tree *tree, bool elsewhere,
                          struct verify_report *report)
@@ -161,13 +143,12 @@ static int check_missing(const struct manifest *manifest, const struct tree *tre
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < manifest->file_count; i++) {
-        if (!(elsewhere && manifest->files[i].shard) &&
-            !find_tree_entry(tree, manifest->files[i].path))
+        if (!(elsewhere && manifest->files[i].shard) && !tree_find(tree, manifest->files[i].path))
             r = add_finding(report, VERIFY_MISSING, manifest->files[i].path,
                             text_copy("is not there"));
     }
     for (size_t i = 0; r == 0 && i < manifest->directory_count; i++) {
-        if (!find_tree_entry(tree, manifest->directories[i]))
+        if (!tree_find(tree, manifest->directories[i]))
             r = add_finding(report, VERIFY_MISSING, manifest->directories[i],
                             text_copy("is not there"));
     }
@@ -189,7 +170,7 @@ static int check_tree(struct verification *verification, const struct tree *tree
 /* Whether the contents of a file can be verified. If not, check_tree() has reported why. */
 static bool is_readable(const struct tree *tree, const struct manifest_file *file, dev_t device)
 {
-    const struct tree_entry *entry = find_tree_entry(tree, file->path);
+    const struct tree_entry *entry = tree_find(tree, file->path);
 
     return entry && S_ISREG(entry->stat.st_mode) && entry->stat.st_dev == device &&
            (uint64_t)entry->stat.st_size == file->bytes;

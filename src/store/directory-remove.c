@@ -211,27 +211,19 @@ static int collect_id(const struct store *store, const char *id, bool dry_run,
     return r == -ENOMEM ? r : 0;
 }
 
-static int collect_all(const struct store *store, bool dry_run, struct gc_result *result,
-                       struct error *error)
+int directory_collect(struct store *store, const char *id, bool dry_run, struct gc_result *result,
+                      struct error *error)
 {
     CLEANUP(name_list_done) struct name_list names = NAME_LIST_INIT;
-    int r = directory_read_names(store, &names, error);
+    int r = id ? 0 : directory_read_names(store, &names, error);
 
     if (r < 0)
         return r;
+    if (id)
+        r = collect_id(store, id, dry_run, result);
     for (size_t i = 0; r == 0 && i < names.count; i++) {
         if (snapshot_id_check(names.names[i], NULL) == 0)
             r = collect_id(store, names.names[i], dry_run, result);
     }
     return r < 0 ? error_set(error, "out-of-memory", r, "Too many snapshots") : 0;
-}
-
-int directory_collect(struct store *store, const char *id, bool dry_run, struct gc_result *result,
-                      struct error *error)
-{
-    if (!id)
-        return collect_all(store, dry_run, result, error);
-    return collect_id(store, id, dry_run, result) < 0
-               ? error_set(error, "out-of-memory", ENOMEM, "Too many snapshots")
-               : 0;
 }

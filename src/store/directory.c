@@ -16,6 +16,7 @@
 #include "format/layout.h"
 #include "store/scratch.h"
 #include "store/tree.h"
+#include "store/version.h"
 
 int directory_versions_open(const struct store *store, const char *id, struct error *error)
 {
@@ -31,25 +32,18 @@ int directory_versions_open(const struct store *store, const char *id, struct er
     return fd;
 }
 
-static int list_versions(const char *id, int versions, struct store_page *page)
-{
-    CLEANUP(name_list_done) struct name_list names = NAME_LIST_INIT;
-    int r = name_list_read(versions, &names);
-
-    for (size_t i = 0; r == 0 && i < names.count; i++)
-        r = store_page_add(page, id, names.names[i]);
-    return r;
-}
-
 static int list_id(const struct store *store, const char *id, struct store_page *page,
                    struct error *error)
 {
     CLEANUP(close_fd) int versions = directory_versions_open(store, id, error);
+    CLEANUP(name_list_done) struct name_list names = NAME_LIST_INIT;
     int r;
 
     if (versions < 0)
         return versions;
-    r = list_versions(id, versions, page);
+    r = name_list_read(versions, &names);
+    for (size_t i = 0; r == 0 && i < names.count; i++)
+        r = store_page_add(page, id, names.names[i]);
     return r < 0 ? error_set(error, "snapshot-read", r, "Can't list the versions of '%s'", id) : 0;
 }
 
@@ -159,22 +153,6 @@ static void directory_release(struct store_version *version)
     free(version);
 }
 
-static int open_version_file(const struct store_version *version, const char *path,
-                             struct stat *ret_stat, struct error *error)
-{
-    CLEANUP(close_fd)
-    int fd = file_open_beneath(version->directory, path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
-    int r = fd < 0 ? fd : fstat(fd, ret_stat) < 0 ? -errno : 0;
-    bool damaged = r == -ENOENT || r == -ELOOP || r == -EXDEV || r == -ENOTDIR;
-
-    if (r < 0)
-        return error_set(error, damaged ? "snapshot-damaged" : "snapshot-read", r,
-                         "Can't read '%s'", path);
-    if (!S_ISREG(ret_stat->st_mode))
-        return error_set(error, "snapshot-damaged", EINVAL, "'%s' is not a regular file", path);
-    return steal_fd(&fd);
-}
-
 static int stat_version(const struct store_version *version, struct store_stat *ret_stat,
                         struct error *error)
 {
@@ -196,12 +174,14 @@ static int directory_stat(struct store_version *version, const char *path,
 {
     CLEANUP(close_fd) int fd = -1;
     struct stat st;
+    int r;
 
     if (!path)
         return stat_version(version, ret_stat, error);
-    fd = open_version_file(version, path, &st, error);
-    if (fd < 0)
-        return fd;
+    fd = file_open_beneath(version->directory, path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
+    r = fd < 0 ? fd : fstat(fd, &st) < 0 ? -errno : S_ISREG(st.st_mode) ? 0 : -EINVAL;
+    if (r != 0)
+        return version_unreadable(path, r, error);
     *ret_stat = (struct store_stat){.bytes = (uint64_t)st.st_size,
                                     .occupied = (uint64_t)st.st_blocks * 512};
     return 0;

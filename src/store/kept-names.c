@@ -52,13 +52,15 @@ static bool is_list_of(const json_t *list, int directory)
 }
 
 /* `links`: also removes the links, and not only the firewall table. */
-static void release_listed(int directory, bool links)
+static void release_names(int parent, const char *name, bool links)
 {
+    CLEANUP(close_fd)
+    int directory = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     CLEANUP(free_ptr) char *text = NULL;
     size_t length = 0, count;
     json_t *paths;
 
-    if (file_read_regular(directory, KEPT_NAMES, LIST_MAXIMUM, &text, &length) < 0)
+    if (directory < 0 || file_read_regular(directory, KEPT_NAMES, LIST_MAXIMUM, &text, &length) < 0)
         return;
     paths = json_loadb(text, length, 0, NULL);
     count = is_list_of(paths, directory) ? json_array_size(paths) : 0;
@@ -74,15 +76,6 @@ static void release_listed(int directory, bool links)
             (void)unlink(path);
     }
     json_decref(paths);
-}
-
-static void release_names(int parent, const char *name, bool links)
-{
-    CLEANUP(close_fd)
-    int directory = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-
-    if (directory >= 0)
-        release_listed(directory, links);
 }
 
 void kept_names_release_clients(int parent, const char *name)

@@ -70,49 +70,33 @@ char *scratch_name_format(const struct scratch_name *name)
                        name->version, name->host, (int)name->pid, name->start_time, name->count);
 }
 
-/* Copies the part up to the next '-' or the end, and advances `*text`. */
-static bool next_part(const char **text, char *part, size_t size)
+/* Reads a number, and skips the character after it. */
+static uint64_t next_number(const char **text, int base)
 {
-    size_t length = strcspn(*text, "-");
+    char *end;
+    uint64_t value = strtoull(*text, &end, base);
 
-    if (length == 0 || length >= size)
-        return false;
-    memcpy(part, *text, length);
-    part[length] = 0;
-    *text += length;
-    if (**text == '-')
-        (*text)++;
-    return true;
-}
-
-static bool next_number(const char **text, uint64_t *ret_value)
-{
-    char part[24];
-
-    return next_part(text, part, sizeof part) && text_to_uint64(part, ret_value) == 0;
+    *text = *end ? end + 1 : end;
+    return value;
 }
 
 int scratch_name_parse(const char *text, struct scratch_name *ret_name)
 {
-    struct scratch_name name = {.kind = SCRATCH_STAGING};
+    bool trash = text_starts_with(text, prefixes[SCRATCH_TRASH]);
+    struct scratch_name name = {.kind = trash ? SCRATCH_TRASH : SCRATCH_STAGING};
     CLEANUP(free_ptr) char *again = NULL;
     const char *rest;
-    char host[17], *end;
-    uint64_t pid = 0;
 
-    if (text_starts_with(text, prefixes[SCRATCH_TRASH]))
-        name.kind = SCRATCH_TRASH;
-    else if (!text_starts_with(text, prefixes[SCRATCH_STAGING]))
+    if (!text_starts_with(text, prefixes[name.kind]))
         return -EINVAL;
     rest = text + strlen(prefixes[name.kind]);
-    if (!next_number(&rest, &name.version) || !next_part(&rest, host, sizeof host) ||
-        !next_number(&rest, &pid) || !next_number(&rest, &name.start_time) ||
-        !next_number(&rest, &name.count) || pid == 0 || pid > INT_MAX)
-        return -EINVAL;
-    name.pid = (pid_t)pid;
-    name.host = strtoull(host, &end, 16);
+    name.version = next_number(&rest, 10);
+    name.host = next_number(&rest, 16);
+    name.pid = (pid_t)(next_number(&rest, 10) & INT_MAX);
+    name.start_time = next_number(&rest, 10);
+    name.count = next_number(&rest, 10);
     again = scratch_name_format(&name);
-    if (!text_equal(again, text)) /* rejects other spellings, such as leading zeros */
+    if (name.pid == 0 || !text_equal(again, text)) /* rejects all that is misspelled */
         return -EINVAL;
     *ret_name = name;
     return 0;

@@ -5,7 +5,9 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "basic/array.h"
 #include "basic/cleanup.h"
+#include "basic/name-list.h"
 #include "basic/text.h"
 
 static int compare_entries(const void *a, const void *b)
@@ -15,18 +17,10 @@ static int compare_entries(const void *a, const void *b)
 
 static int add_tree_entry(struct tree *tree, char *path, const struct stat *st)
 {
-    if (tree->count == tree->capacity) {
-        size_t capacity = tree->capacity ? tree->capacity * 2 : 64;
-        struct tree_entry *grown;
-
-        if (tree->count >= TREE_ENTRIES_MAXIMUM)
-            return -EFBIG;
-        grown = realloc(tree->entries, capacity * sizeof *grown);
-        if (!grown)
-            return -ENOMEM;
-        tree->entries = grown;
-        tree->capacity = capacity;
-    }
+    if (tree->count >= TREE_ENTRIES_MAXIMUM)
+        return -EFBIG;
+    if (ARRAY_GROW(tree->entries, tree->count) < 0)
+        return -ENOMEM;
     tree->entries[tree->count++] = (struct tree_entry){.path = path, .stat = *st};
     return 0;
 }
@@ -58,10 +52,10 @@ static int read_entry(int directory, const char *prefix, const char *name, unsig
                       dev_t device, struct tree *tree)
 {
     char *path = prefix ? text_format("%s/%s", prefix, name) : text_copy(name);
+    CLEANUP(close_fd) int fd = -1;
     struct stat st;
-    int fd, r;
+    int r = fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
 
-    r = fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
     if (r == 0 && st.st_dev != device && is_on_same_mount(directory, name))
         st.st_dev = device;
     if (r == 0)
@@ -80,50 +74,24 @@ static int read_entry(int directory, const char *prefix, const char *name, unsig
     return fd < 0 ? -errno : read_directory(fd, path, depth + 1, device, tree);
 }
 
-/* Closes `fd`. */
 static int read_directory(int fd, const char *prefix, unsigned depth, dev_t device,
                           struct tree *tree)
 {
-    CLEANUP(close_directory) DIR *stream = fdopendir(fd);
-    struct dirent *entry;
+    CLEANUP(name_list_done) struct name_list names = NAME_LIST_INIT;
+    int r = name_list_read(fd, &names);
 
-    if (!stream) {
-        int r = -errno;
-
-        (void)close(fd);
-        return r;
-    }
-    for (;;) {
-        int r;
-
-        /* readdir(3) returns NULL both at the end and for an error. Only errno distinguishes
-         * them. */
-        errno = 0;
-        entry = readdir(stream);
-        if (!entry)
-            return -errno;
-        if (text_equal(entry->d_name, ".") || text_equal(entry->d_name, ".."))
-            continue;
-        r = read_entry(dirfd(stream), prefix, entry->d_name, depth, device, tree);
-        if (r < 0)
-            return r;
-    }
+    for (size_t i = 0; r == 0 && i < names.count; i++)
+        r = read_entry(fd, prefix, names.names[i], depth, device, tree);
+    return r;
 }
 
 int tree_read(int directory, struct tree *ret_tree, struct error *error)
 {
-    /* Not dup(2): the copy would share its position in the directory with the caller. */
-    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct tree tree = TREE_INIT;
     struct stat st;
-    int r = 0;
+    int r =
+        fstat(directory, &st) < 0 ? -errno : read_directory(directory, NULL, 0, st.st_dev, &tree);
 
-    if (fd < 0 || fstat(fd, &st) < 0) {
-        r = -errno;
-        close_fd(&fd);
-    } else {
-        r = read_directory(fd, NULL, 0, st.st_dev, &tree);
-    }
     if (r < 0) {
         tree_done(&tree);
         return error_set(error, "snapshot-read", r, "Can't list the files of the snapshot");
@@ -132,6 +100,14 @@ int tree_read(int directory, struct tree *ret_tree, struct error *error)
         qsort(tree.entries, tree.count, sizeof *tree.entries, compare_entries);
     *ret_tree = tree;
     return 0;
+}
+
+const struct tree_entry *tree_find(const struct tree *tree, const char *path)
+{
+    const struct tree_entry key = {.path = (char *)(uintptr_t)path};
+
+    return tree->count ? bsearch(&key, tree->entries, tree->count, sizeof key, compare_entries)
+                       : NULL;
 }
 
 void tree_done(struct tree *tree)

@@ -22,7 +22,6 @@ struct tree_entry {
 struct tree {
     struct tree_entry *entries; /* sorted by path (strcmp) */
     size_t count;
-    size_t capacity;
 };
 
 #define TREE_INIT ((struct tree){0})
@@ -30,6 +29,9 @@ struct tree {
 /* Reads names and attributes. Never follows symbolic links. Lists mount points, but does not enter
  * them. "snapshot-read". */
 int tree_read(int directory, struct tree *ret_tree, struct error *error);
+
+/* Returns the entry with this path, or NULL. */
+const struct tree_entry *tree_find(const struct tree *tree, const char *path);
 
 void tree_done(struct tree *tree);
 

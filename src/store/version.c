@@ -37,7 +37,7 @@ static int read_whole(struct blobs *blobs, const char *path, size_t maximum, cha
     return r;
 }
 
-static int report_unreadable(const char *name, int number, struct error *error)
+int version_unreadable(const char *name, int number, struct error *error)
 {
     /* These mean that the file is missing, too large or not a regular file. Others are errors of
      * the disk or of permissions, which do not prove that the snapshot is damaged. */
@@ -55,10 +55,10 @@ int manifest_load(struct blobs *blobs, struct manifest **ret_manifest, struct er
     int r = read_whole(blobs, SNAPSHOT_MANIFEST, MANIFEST_BYTES_MAXIMUM, &data, &length);
 
     if (r < 0)
-        return report_unreadable(SNAPSHOT_MANIFEST, r, error);
+        return version_unreadable(SNAPSHOT_MANIFEST, r, error);
     r = read_whole(blobs, SNAPSHOT_MANIFEST_SUM, SUM_MAXIMUM, &sum, &sum_length);
     if (r < 0)
-        return report_unreadable(SNAPSHOT_MANIFEST_SUM, r, error);
+        return version_unreadable(SNAPSHOT_MANIFEST_SUM, r, error);
     return manifest_check(data, length, sum, sum_length, ret_manifest, error);
 }
 

@@ -21,5 +21,8 @@ int version_manifest(struct store_version *version, struct manifest **ret_manife
                      struct error *error);
 int manifest_load(struct blobs *blobs, struct manifest **ret_manifest, struct error *error);
 
+/* Reports a file that can't be read, with "snapshot-damaged" or "snapshot-read". */
+int version_unreadable(const char *name, int number, struct error *error);
+
 /* Returns the path or URL of a version, for people. The caller frees it. */
 char *version_location(const struct store *store, const char *id, const char *version);

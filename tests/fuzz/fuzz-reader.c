@@ -9,16 +9,23 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
+#include "basic/text.h"
 #include "format/manifest.h"
 #include "fuzz.h"
 #include "snapshot/verify.h"
+#include "store/store.h"
 
-static const char *path;
+static struct store *store;
 static int directory = -1;
 
 static void make_directory(void)
 {
-    directory = fuzz_directory(&path);
+    const char *root;
+    CLEANUP(close_fd) int top = fuzz_directory(&root);
+    CLEANUP(free_ptr) char *path = text_format("%s/one/versions/1", root);
+
+    must(directory_create_all(path, 0700) == 0 && store_open(root, NULL, &store, NULL) == 0);
+    directory = openat(top, "one/versions/1", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     must(mkdirat(directory, "d", 0700) == 0);
     fuzz_put(directory, "a", "a", 1);
     fuzz_put(directory, "d/b", "", 0);
@@ -36,7 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         make_directory();
     fuzz_put(directory, "manifest.json", data, size);
     fuzz_put(directory, "manifest.sum", sum, strlen(sum));
-    if (snapshot_open_path(path, &snapshot, NULL) < 0)
+    if (store_materialize(store, "one@1", &snapshot, NULL) < 0)
         return 0;
     must(snapshot_verify(snapshot, VERIFY_ALL, 1, &report, NULL, NULL) == 0);
     must(report.count >= 2); /* the link and the pipe are never right */

@@ -210,18 +210,15 @@ static void test_moved(void **state)
     struct scene *scene = *state;
     CLEANUP(free_ptr) char *from = text_format("%s/one", scene->root);
     CLEANUP(free_ptr) char *to = text_format("%s/two", scene->root);
-    CLEANUP(free_ptr) char *path = text_format("%s/two/versions/1", scene->root);
     struct snapshot *snapshot = NULL;
 
     assert_int_equal(rename(from, to), 0);
     assert_int_equal(store_materialize(fixture_store(scene->root), "two", &snapshot, NULL), 0);
     assert_string_equal(snapshot_id(snapshot), "two");
-    snapshot_free(snapshot);
-    snapshot_free(NULL);
-    assert_int_equal(snapshot_open_path(path, &snapshot, NULL), 0);
-    assert_string_equal(snapshot_id(snapshot), "one");
+    assert_string_equal(snapshot_contents(snapshot)->id, "one");
     assert_string_equal(snapshot_version(snapshot), "1");
     snapshot_free(snapshot);
+    snapshot_free(NULL);
 }
 
 static void test_open_file(void **state)
