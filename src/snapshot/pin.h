@@ -10,7 +10,7 @@
  * The process outlives the caller. It ends after `seconds`, or a second after the snapshot was
  * deleted, and the kernel ends it first if memory runs out. Call snapshot_prefetch() before, which
  * reads faster. Errors: "prefetch-pin" if all locked memory of the machine would exceed `percent`
- * of its memory, or if the kernel refuses; "interrupted", "system".
+ * of its memory, if the kernel refuses, or if the store is remote; "interrupted", "system".
  */
 int snapshot_pin(const struct snapshot *snapshot, unsigned seconds, unsigned percent,
                  struct error *error);

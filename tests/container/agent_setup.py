@@ -35,8 +35,8 @@ class AgentSetup:
         self.store.mkdir()
 
     @contextlib.contextmanager
-    def agent(self, **environment):
-        with subprocess.Popen([AGENT, "--config", self.settings, "--runtime-socket",
+    def agent(self, executable=AGENT, **environment):
+        with subprocess.Popen([executable, "--config", self.settings, "--runtime-socket",
                                self.containerd.socket], stdin=subprocess.DEVNULL,
                               env={**os.environ, **environment, "NODE_NAME": "here"}) as process:
             try:

@@ -67,3 +67,8 @@ test('on-request', python,
   args: [harness, files('on-request.py')],
   depends: [snapshot_agent, snapshotctl, workload_static, nsrestore, criu_inside], suite: ['container', 'core'],
   protocol: 'tap', timeout: 300)
+
+test('slow-store-containers', python, args: [harness, files('slow-store.py')],
+  depends: [slow_snapshotctl, slow_snapshot_agent, slow_container_restore, container_restore,
+            restore_entrypoint, workload_static, nsrestore, criu_inside],
+  suite: 'container', protocol: 'tap', timeout: 600)

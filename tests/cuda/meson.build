@@ -63,6 +63,11 @@ test('cuda-groups', python, args: [harness, files('groups.py')], protocol: 'tap'
   suite: ['root', 'cuda'],
   depends: [snapshotctl, cuda_socket_rank_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])
 
+test('slow-store', python, args: [harness, files('slow-store.py')], protocol: 'tap', timeout: 600,
+  suite: ['root', 'cuda'],
+  depends: [slow_snapshotctl, workload, cuda_direct_workload, cuda_socket_rank_workload, gpumem_preload,
+            stasis_plugin, fake_cuda, fake_nvml])
+
 test('cuda-flips', python, args: [harness, files('flips.py')], protocol: 'tap', timeout: 900,
   suite: ['root', 'cuda'],
   depends: [snapshotctl, cuda_direct_workload, gpumem_preload, stasis_plugin, fake_cuda, fake_nvml])

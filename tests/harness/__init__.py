@@ -6,6 +6,7 @@
   processes    the process table, and commands that run to their end
   programs     what the build directory has, by its path in it
   snapshotctl  the program under test, its JSON, and the workloads that it starts
+  slow_store   a store that is like an object store
   leftovers    what workloads leave outside of their folders
   bitflips     damage all over a snapshot, which has to be found
   namespaces   mounts and networks that the machine does not see

@@ -5,3 +5,7 @@ slow_store = declare_dependency(sources: files('store-slow.c'), dependencies: sn
   include_directories: include_directories('.'), link_args: '-Wl,--wrap=store_open')
 slow_snapshotctl = executable('slow-snapshotctl', objects: snapshotctl.extract_all_objects(recursive: false),
   dependencies: [cli, slow_store])
+slow_snapshot_agent = executable('slow-snapshot-agent', objects: snapshot_agent.extract_all_objects(recursive: false),
+  dependencies: [agent, slow_store], link_args: '-Wl,--copy-dt-needed-entries')
+slow_container_restore = executable('slow-container-restore',
+  objects: container_restore.extract_all_objects(recursive: false), dependencies: [archive, restore, slow_store])
