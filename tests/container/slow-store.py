@@ -53,7 +53,8 @@ def test_container_restores_itself(setup, here):
         raise Skip(f"no bundle: {made.stderr.strip()[-300:]}")
     shutil.copy(program("tests/lib/slow-container-restore"), bundle / "bin/container-restore")
     target = setup.containerd.run(
-        "distroless", "itself", [f"{BUNDLE}/libexec/smart-entrypoint", "/bin/workload", "--list"], privileged=True, seccomp=False,
+        "distroless", "itself", [f"{BUNDLE}/libexec/smart-entrypoint", "/bin/workload", "--list"],
+        privileged=True, seccomp=False,
         mounts=[(bundle, BUNDLE, "rbind,ro"), (setup.slow.data.parent, "/shared")],
         env={"DYN_CHECKPOINT_HASH": "web", "DYN_CHECKPOINT_PATH": "slow:///shared/remote"})
     target.wait_text("restored; process")
