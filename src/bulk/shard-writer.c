@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "basic/clock.h"
+#include "copy/file.h"
 #include "format/extents.h"
 
 enum { MEASURED_BYTES = 8 << 20 };
@@ -32,18 +33,14 @@ void *shard_writer_buffer(struct shard_writer *writer, size_t size)
 static int write_blocks(struct shard_writer *writer, const char *data, size_t length)
 {
     char *memory = shard_writer_buffer(writer, length);
+    int r = memory ? 0 : file_write_at(writer->fd, data, length, writer->offset);
 
     /* The data is in the window already if it was read to the result of shard_writer_buffer().
      * Zeros before it were left out, so it may have to move. */
     if (memory && memory != data)
         memmove(memory, data, length);
-    for (size_t done = 0; !memory && done < length;) {
-        ssize_t n = pwrite(writer->fd, data + done, length - done, (off_t)(writer->offset + done));
-
-        if (n < 0 && errno != EINTR)
-            return -errno;
-        done += n < 0 ? 0 : (size_t)n;
-    }
+    if (r < 0)
+        return r;
     writer->offset += length;
     return 0;
 }

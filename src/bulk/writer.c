@@ -8,10 +8,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "basic/array.h"
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
-#include "bulk/extent-writer.h"
 #include "format/layout.h"
 #include "format/manifest.h"
 
@@ -21,8 +21,9 @@ struct bulk_writer {
     bool lent[MANIFEST_SHARDS_MAXIMUM];
     unsigned count;
     enum compression compression;
-    struct extent_writer *extents; /* NULL once the index is written */
-    struct extent_totals totals;
+    struct extent *extents; /* in any order, because several threads and devices write them */
+    size_t extent_count;
+    bool finished; /* the index is written */
 };
 
 static int report_write_error(int number, const char *what, struct error *error)
@@ -51,7 +52,6 @@ int bulk_writer_new(int directory, struct bulk_writer **ret_writer, struct error
         return report_write_error(errno, "create the directory of bulk data", error);
     writer = allocate(sizeof *writer);
     writer->directory = directory;
-    writer->extents = extent_writer_new(directory);
     *ret_writer = writer;
     return 0;
 }
@@ -135,10 +135,13 @@ int bulk_writer_adopt(struct bulk_writer *writer, int from, const char *path, st
 
 int bulk_writer_add(struct bulk_writer *writer, const struct extent *extent, struct error *error)
 {
-    if (!writer->extents)
+    if (writer->finished)
         return error_set(error, "snapshot-extents", EINVAL,
                          "Can't add bulk data after the index was written");
-    return extent_writer_add(writer->extents, extent, error);
+    if (ARRAY_GROW(writer->extents, writer->extent_count) < 0)
+        return error_set(error, "out-of-memory", ENOMEM, "Too many extents in a snapshot");
+    writer->extents[writer->extent_count++] = *extent;
+    return 0;
 }
 
 /* Extends a shard to whole blocks. The added bytes are zero. */
@@ -160,10 +163,11 @@ int bulk_writer_finish(struct bulk_writer *writer, struct error *error)
 {
     uint64_t sizes[MANIFEST_SHARDS_MAXIMUM];
     struct extent_shards shards = {.sizes = sizes, .count = writer->count};
+    CLEANUP(free_ptr) void *index = NULL;
     CLEANUP(close_fd) int fd = -1;
     int r;
 
-    if (!writer->extents)
+    if (writer->finished)
         return 0;
     for (unsigned i = 0; i < writer->count; i++) {
         r = complete_shard(writer->shards[i], &sizes[i]);
@@ -173,10 +177,13 @@ int bulk_writer_finish(struct bulk_writer *writer, struct error *error)
     fd = create_bulk_file(writer->directory, BULK_INDEX);
     if (fd < 0)
         return report_write_error(fd, "create the index of bulk data", error);
-    r = extent_writer_finish(writer->extents, fd, &shards, &writer->totals, error);
+    r = extent_index_format(writer->extents, writer->extent_count, &shards, &index, error);
     if (r < 0)
         return r;
-    extent_writer_free(STEAL_PTR(writer->extents));
+    r = file_write_all(fd, index, (writer->extent_count + 1) * EXTENT_RECORD_BYTES);
+    if (r < 0)
+        return report_write_error(r, "write the index of bulk data", error);
+    writer->finished = true;
     return 0;
 }
 
@@ -191,7 +198,18 @@ bool bulk_writer_has_shard(const struct bulk_writer *writer, const char *path)
 json_t *bulk_writer_json(const struct bulk_writer *writer)
 {
     json_t *shards = json_array(), *memory = json_object();
+    uint64_t kinds[EXTENT_KINDS] = {0}, zero = 0, saved = 0;
 
+    /* Only the extents of a written index are checked. */
+    for (size_t i = 0; writer->finished && i < writer->extent_count; i++) {
+        const struct extent *extent = &writer->extents[i];
+
+        kinds[extent->kind] += extent->length;
+        if (extent->form == EXTENT_ZERO)
+            zero += extent->length;
+        else
+            saved += extent->length - extent_padded(extent);
+    }
     for (unsigned i = 0; i < writer->count; i++) {
         CLEANUP(free_ptr) char *path = shard_path(i);
 
@@ -200,12 +218,11 @@ json_t *bulk_writer_json(const struct bulk_writer *writer)
     for (unsigned kind = 0; kind < EXTENT_KINDS; kind++) {
         if (extent_kind_name(kind))
             (void)json_object_set_new(memory, extent_kind_name(kind),
-                                      json_integer((json_int_t)writer->totals.kinds[kind]));
+                                      json_integer((json_int_t)kinds[kind]));
     }
     return json_build("{s:s, s:o, s:I, s:o, s:I, s:I}", "index", BULK_INDEX, "shards", shards,
-                      "extents", (json_int_t)writer->totals.extents, "memory", memory, "zero",
-                      (json_int_t)writer->totals.zero, "saved_by_compression",
-                      (json_int_t)writer->totals.saved);
+                      "extents", (json_int_t)writer->extent_count, "memory", memory, "zero",
+                      (json_int_t)zero, "saved_by_compression", (json_int_t)saved);
 }
 
 void bulk_writer_free(struct bulk_writer *writer)
@@ -214,6 +231,6 @@ void bulk_writer_free(struct bulk_writer *writer)
         return;
     for (unsigned i = 0; i < writer->count; i++)
         close_fd(&writer->shards[i]);
-    extent_writer_free(writer->extents);
+    free(writer->extents);
     free(writer);
 }

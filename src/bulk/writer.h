@@ -50,7 +50,7 @@ int bulk_writer_adopt(struct bulk_writer *writer, int from, const char *path, st
 int bulk_writer_add(struct bulk_writer *writer, const struct extent *extent, struct error *error);
 
 /* Writes the index, after all data was written to the shards. Further calls have no effect. Codes
- * of format/extents.h, "snapshot-write", "disk-full". */
+ * of format/extents.h, "snapshot-write", "disk-full", "out-of-memory". */
 int bulk_writer_finish(struct bulk_writer *writer, struct error *error);
 
 /* Whether `path` is one of the shards. `writer` may be NULL. */

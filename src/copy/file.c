@@ -125,6 +125,18 @@ static int sink_begin(void *context, const struct copy_range *range, void **ret_
     return open_copy_file(context, range->object, O_WRONLY, "copy-write", ret_cursor, error);
 }
 
+int file_write_at(int fd, const void *data, size_t length, uint64_t offset)
+{
+    for (size_t done = 0; done < length;) {
+        ssize_t n = pwrite(fd, (const char *)data + done, length - done, (off_t)(offset + done));
+
+        if (n < 0 && errno != EINTR)
+            return -errno;
+        done += n < 0 ? 0 : (size_t)n;
+    }
+    return 0;
+}
+
 static int sink_submit(void *context, struct copy_request *request)
 {
     int fd = cursor_to_fd(request->cursor);

@@ -25,6 +25,9 @@ struct copy_endpoint copy_source_files(struct copy_files *files);
  * to have their final length. */
 struct copy_endpoint copy_sink_files(struct copy_files *files);
 
+/* Writes all bytes at an offset. Returns 0 or a negative errno. */
+int file_write_at(int fd, const void *data, size_t length, uint64_t offset);
+
 /*
  * Copies the regular files `paths` from one directory to another. Creates the files with mode 0600,
  * and with holes where the data is zero. The files must not exist there, but their directories

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "basic/cleanup.h"
@@ -122,9 +123,12 @@ static int check_extent_storage(const struct extent *extent, const struct extent
     return 0;
 }
 
-int extent_check(const struct extent *extent, const struct extent *previous,
-                 const struct extent_shards *shards, struct error *error)
+/* Checks an element of a list, and that it may follow the one before it. */
+static int check_extent(const struct extent *extents, size_t number,
+                        const struct extent_shards *shards, struct error *error)
 {
+    static const struct extent none; /* less than any valid extent */
+    const struct extent *extent = &extents[number], *previous = number > 0 ? extent - 1 : &none;
     int r;
 
     if (!extent_kind_name(extent->kind))
@@ -189,6 +193,35 @@ void extent_encode_header(uint64_t count, unsigned char ret_record[EXTENT_RECORD
     memcpy(ret_record + MAGIC_BYTES, &number, sizeof number);
 }
 
+static int compare_extents(const void *a, const void *b)
+{
+    return extent_compare(a, b);
+}
+
+int extent_index_format(struct extent *extents, size_t count, const struct extent_shards *shards,
+                        void **ret_data, struct error *error)
+{
+    CLEANUP(free_ptr) unsigned char *data = NULL;
+
+    if (count >= EXTENT_INDEX_BYTES_MAXIMUM / EXTENT_RECORD_BYTES)
+        return error_set(error, "snapshot-extents", EFBIG, "The index of bulk data is too large");
+    data = calloc(count + 1, EXTENT_RECORD_BYTES);
+    if (!data)
+        return error_set(error, "out-of-memory", ENOMEM, "Too many extents in a snapshot");
+    if (count > 0)
+        qsort(extents, count, sizeof *extents, compare_extents);
+    extent_encode_header(count, data);
+    for (size_t i = 0; i < count; i++) {
+        int r = check_extent(extents, i, shards, error);
+
+        if (r < 0)
+            return r;
+        extent_encode(&extents[i], data + (i + 1) * EXTENT_RECORD_BYTES);
+    }
+    *ret_data = STEAL_PTR(data);
+    return 0;
+}
+
 static int check_header(const unsigned char *header, size_t length, struct error *error)
 {
     unsigned char expected[EXTENT_RECORD_BYTES];
@@ -208,14 +241,13 @@ static int check_header(const unsigned char *header, size_t length, struct error
 
 int extent_index_parse(void *data, size_t length, struct extent_index *index, struct error *error)
 {
-    static const struct extent none; /* less than any valid extent */
-    struct extent *records = data;   /* the first one is the header */
+    struct extent *records = data; /* the first one is the header */
     size_t count = length / EXTENT_RECORD_BYTES;
     int r = check_header(data, length, error);
 
     for (size_t i = 1; r == 0 && i < count; i++) {
         extent_decode((unsigned char *)&records[i], &records[i]);
-        r = extent_check(&records[i], i > 1 ? &records[i - 1] : &none, &index->shards, error);
+        r = check_extent(records + 1, i - 1, &index->shards, error);
     }
     if (r < 0)
         return r;

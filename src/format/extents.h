@@ -74,11 +74,6 @@ char *extent_describe(const struct extent *extent);
  * strcmp(3). */
 int extent_compare(const struct extent *a, const struct extent *b);
 
-/* Checks that an extent is valid and may follow `previous` in the index. For the first extent,
- * `previous` is all zero. */
-int extent_check(const struct extent *extent, const struct extent *previous,
-                 const struct extent_shards *shards, struct error *error);
-
 /* Convert an extent and the header to and from their format on disk. */
 void extent_encode(const struct extent *extent, unsigned char ret_record[EXTENT_RECORD_BYTES]);
 void extent_decode(const unsigned char record[EXTENT_RECORD_BYTES], struct extent *ret_extent);
@@ -90,6 +85,11 @@ struct extent_index {
     size_t count;
     struct extent_shards shards;
 };
+
+/* Sorts and checks extents, and returns the bytes of their index, which the caller frees: a record
+ * for each, after the header. Also "out-of-memory". */
+int extent_index_format(struct extent *extents, size_t count, const struct extent_shards *shards,
+                        void **ret_data, struct error *error);
 
 /* Checks the bytes of an index against `index->shards`, and sets the other fields. The records are
  * decoded in place, so `data` must be aligned as by malloc(3), and must outlive the index. */

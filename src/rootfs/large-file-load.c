@@ -3,12 +3,14 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
 #include "bulk/load.h"
+#include "copy/file.h"
 #include "copy/helper.h"
 #include "rootfs/large-files.h"
 
@@ -49,23 +51,13 @@ int large_file_check(const struct bulk *bulk, uint64_t number, uint64_t size, st
 static int write_extent(int fd, uint64_t size, const struct extent *extent, const char *data,
                         struct error *error)
 {
-    uint64_t length = extent->length;
+    int r = extent->start < size
+                ? file_write_at(fd, data, MIN(extent->length, size - extent->start), extent->start)
+                : 0;
 
-    if (extent->start >= size)
-        return 0;
-    if (length > size - extent->start)
-        length = size - extent->start;
-    for (uint64_t done = 0; done < length;) {
-        ssize_t n = pwrite(fd, data + done, length - done, (off_t)(extent->start + done));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return error_set(error, copy_write_code(errno, "copy-write"), errno,
-                             "Can't write the contents of a file");
-        done += (uint64_t)n;
-    }
-    return 0;
+    return r < 0 ? error_set(error, copy_write_code(r, "copy-write"), r,
+                             "Can't write the contents of a file")
+                 : 0;
 }
 
 static int compare_contents(const void *a, const void *b)

@@ -14,6 +14,7 @@
 
 #include "basic/cleanup.h"
 #include "basic/text.h"
+#include "copy/file.h"
 #include "rootfs/ids.h"
 #include "rootfs/large-files.h"
 #include "rootfs/path.h"
@@ -297,22 +298,6 @@ static int finish_object(struct rootfs_target *target, const struct location *lo
     return r;
 }
 
-static int write_data_at(int fd, const char *data, size_t length, int64_t offset)
-{
-    while (length > 0) {
-        ssize_t n = pwrite(fd, data, length, offset);
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return -errno;
-        data += n;
-        length -= (size_t)n;
-        offset += n;
-    }
-    return 0;
-}
-
 static int write_large_file(const struct rootfs_target *target, const struct rootfs_entry *entry,
                             int fd, struct error *error)
 {
@@ -340,7 +325,7 @@ static int write_contents(const struct rootfs_target *target, const struct rootf
         return write_large_file(target, entry, fd, error);
     while (written == 0 &&
            (r = rootfs_reader_data(reader, entry, &data, &length, &offset, error)) > 0) {
-        written = write_data_at(fd, data, length, offset);
+        written = file_write_at(fd, data, length, (uint64_t)offset);
         end = offset + (int64_t)length;
     }
     if (written < 0)
@@ -447,7 +432,9 @@ int file_contents_copy(const struct file_contents *contents, off_t size, int to,
         if (at < 0 || at >= end) /* the rest is a hole */
             break;
         n = pread(contents->fd, piece, (size_t)MIN(end - at, (off_t)sizeof piece), at);
-        r = n < 0 ? -errno : n == 0 ? -ENODATA : write_data_at(to, piece, (size_t)n, at + shift);
+        r = n < 0    ? -errno
+            : n == 0 ? -ENODATA
+                     : file_write_at(to, piece, (size_t)n, (uint64_t)(at + shift));
         if (r < 0)
             return r;
         at += n;

@@ -8,7 +8,6 @@
 
 #include <cmocka.h>
 
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -17,8 +16,7 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/text.h"
-#include "bulk/extent-writer.h"
-#include "fixture.h"
+#include "format/extents.h"
 
 static const uint64_t sizes[] = {1 << 20, 1 << 20};
 static const struct extent_shards shards = {.sizes = sizes, .count = 2};
@@ -197,27 +195,19 @@ static struct extent numbered(uint64_t i, uint64_t each)
     return plain(1 + i / each, (i % each) * 0x3000, 0x2000, 0x1000 * (i % 100));
 }
 
-static void test_sorted_outside_of_memory(void **state)
+static void test_sorted(void **state)
 {
     /* STEP and COUNT are coprime, so that each extent is added exactly once. */
     enum { EACH = 60000, COUNT = 5 * EACH, STEP = 77773 };
-    CLEANUP(free_extent_writer) struct extent_writer *writer = NULL;
-    CLEANUP(close_fd) int directory = open(*state, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    CLEANUP(close_fd) int fd = memfd_create("index", MFD_CLOEXEC);
-    struct extent_totals totals;
-    struct extent_index index;
-    struct extent extent;
+    CLEANUP(free_ptr) struct extent *extents = allocate(COUNT * sizeof *extents);
+    CLEANUP(free_ptr) void *data = NULL;
+    struct extent_index index = {.shards = shards};
 
-    writer = extent_writer_new(directory);
-    for (uint64_t i = 0; i < COUNT; i++) {
-        extent = numbered(i * STEP % COUNT, EACH);
-        assert_int_equal(extent_writer_add(writer, &extent, NULL), 0);
-    }
-    assert_int_equal(fixture_count("%s", (char *)*state), 0); /* the spool has no name */
-    assert_int_equal(extent_writer_finish(writer, fd, &shards, &totals, NULL), 0);
-    assert_int_equal(totals.extents, COUNT);
-    assert_int_equal(totals.kinds[EXTENT_PROCESS], (uint64_t)COUNT * 0x2000);
-    assert_int_equal(parse_file(fd, &index, NULL), 0);
+    (void)state;
+    for (uint64_t i = 0; i < COUNT; i++)
+        extents[i] = numbered(i * STEP % COUNT, EACH);
+    assert_int_equal(extent_index_format(extents, COUNT, &shards, &data, NULL), 0);
+    assert_int_equal(extent_index_parse(data, (COUNT + 1) * EXTENT_RECORD_BYTES, &index, NULL), 0);
     assert_int_equal(index.count, COUNT);
     for (uint64_t i = 0; i < COUNT; i++) {
         struct extent expected = numbered(i, EACH);
@@ -228,16 +218,12 @@ static void test_sorted_outside_of_memory(void **state)
 
 static void test_writer_refuses(void **state)
 {
-    CLEANUP(free_extent_writer) struct extent_writer *writer = extent_writer_new(-1);
-    CLEANUP(close_fd) int fd = memfd_create("index", MFD_CLOEXEC);
     struct extent extents[] = {plain(1, 0x2000, 0x1000, 0), plain(1, 0x1000, 0x2000, 0)};
     struct error error = ERROR_INIT;
-    struct extent_totals totals;
+    void *data;
 
     (void)state;
-    for (size_t i = 0; i < 2; i++)
-        assert_int_equal(extent_writer_add(writer, &extents[i], NULL), 0);
-    assert_true(extent_writer_finish(writer, fd, &shards, &totals, &error) < 0);
+    assert_true(extent_index_format(extents, 2, &shards, &data, &error) < 0);
     assert_true(error_is(&error, "snapshot-extents"));
     assert_non_null(strstr(error.message, "memory of process 1 from 0x2000 to 0x3000"));
     error_done(&error);
@@ -267,27 +253,12 @@ static void test_find(void **state)
     assert_int_equal(extent_index_find(&index, EXTENT_DEVICE, 1, &found), 0);
 }
 
-static int set_up(void **state)
-{
-    *state = fixture_root();
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    fixture_root_remove(*state);
-    return 0;
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_wrong_extents),
-        cmocka_unit_test(test_wrong_order),
-        cmocka_unit_test(test_wrong_files),
-        cmocka_unit_test(test_bytes),
-        cmocka_unit_test_setup_teardown(test_sorted_outside_of_memory, set_up, tear_down),
-        cmocka_unit_test(test_writer_refuses),
+        cmocka_unit_test(test_wrong_extents), cmocka_unit_test(test_wrong_order),
+        cmocka_unit_test(test_wrong_files),   cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_sorted),        cmocka_unit_test(test_writer_refuses),
         cmocka_unit_test(test_find),
     };
 
