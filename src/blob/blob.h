@@ -23,7 +23,7 @@ enum blob_access {
     BLOB_CACHED, /* through the page cache */
     BLOB_AHEAD,  /* into the page cache; the buffer stays as it is if the data is there already */
     BLOB_DIRECT, /* past the page cache where that is faster */
-    BLOB_QUEUED, /* the same with io_uring, and from a mapping on a tmpfs; only in a leaf process */
+    BLOB_QUEUED, /* the same with io_uring; only in a leaf process */
 };
 
 /* The bases of what an implementation allocates. */

@@ -6,7 +6,7 @@
 #include <liburing.h>
 #include <linux/magic.h>
 #include <stdatomic.h>
-#include <string.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -23,7 +23,6 @@ enum {
     TRIAL_USEC = 200000,        /* the speed is not judged earlier */
     DISK_THREADS = 8,           /* they wait for the disk, and need no processor */
     READ_STEP = 256 << 10,      /* bytes between two calls of `arrived` */
-    MAP_STEP = 16 << 10,        /* the same where a step needs no system call */
 };
 
 struct file_blobs {
@@ -39,7 +38,6 @@ struct file_blob {
     struct blob base;
     uint64_t size; /* when it was opened */
     int direct;    /* opened with O_DIRECT; -1: always read through the cache */
-    char *map;     /* the whole file if it is on a tmpfs, else NULL */
 };
 
 struct file_queue {
@@ -50,18 +48,15 @@ struct file_queue {
     struct io_uring ring;
 };
 
-static void prepare_fast_reads(struct file_blob *file, const struct statfs *system)
+/* Others may replace the file in the store, so it is opened by its descriptor. */
+static int reopen_direct(int fd)
 {
-    /* Others may replace the file in the store, so it is opened again by its descriptor. */
-    CLEANUP(free_ptr) char *link = text_format("/proc/self/fd/%d", file->base.fd);
-    void *map = MAP_FAILED;
+    CLEANUP(free_ptr) char *link = text_format("/proc/self/fd/%d", fd);
+    struct statfs fs;
 
-    if (system->f_type == EXT4_SUPER_MAGIC || system->f_type == XFS_SUPER_MAGIC)
-        file->direct = open(link, O_RDONLY | O_DIRECT | O_NONBLOCK | O_CLOEXEC);
-    /* A read error in a mapping kills the process (SIGBUS). A tmpfs has none within a file. */
-    if (system->f_type == TMPFS_MAGIC)
-        map = mmap(NULL, file->size, PROT_READ, MAP_SHARED, file->base.fd, 0);
-    file->map = map == MAP_FAILED ? NULL : map;
+    if (fstatfs(fd, &fs) < 0 || (fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC))
+        return -1;
+    return open(link, O_RDONLY | O_DIRECT | O_NONBLOCK | O_CLOEXEC);
 }
 
 static int open_file_blob(struct blobs *blobs, const char *path, struct blob **ret_blob)
@@ -72,19 +67,18 @@ static int open_file_blob(struct blobs *blobs, const char *path, struct blob **r
     int fd = file_open_beneath(((struct file_blobs *)blobs)->directory, path,
                                O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
     struct file_blob *file;
-    struct statfs system;
     struct stat st;
 
     if (fd < 0)
         return fd;
-    if (fstat(fd, &st) < 0 || fstatfs(fd, &system) < 0)
+    if (fstat(fd, &st) < 0)
         return -errno;
     if (!S_ISREG(st.st_mode))
         return -EINVAL;
     file = allocate(sizeof *file);
-    *file = (struct file_blob){
-        .base = {.blobs = blobs, .fd = steal_fd(&fd)}, .size = (uint64_t)st.st_size, .direct = -1};
-    prepare_fast_reads(file, &system);
+    file->size = (uint64_t)st.st_size;
+    file->direct = reopen_direct(fd);
+    file->base = (struct blob){.blobs = blobs, .fd = steal_fd(&fd)};
     *ret_blob = &file->base;
     return 0;
 }
@@ -93,8 +87,6 @@ static void close_file_blob(struct blob *blob)
 {
     struct file_blob *file = (struct file_blob *)blob;
 
-    if (file->map)
-        (void)munmap(file->map, file->size);
     close_fd(&file->direct);
     close_fd(&blob->fd);
     free(file);
@@ -169,21 +161,17 @@ static bool disk_is_fast(struct file_blobs *files, size_t length)
     return !atomic_load(&files->slow);
 }
 
-/* Reads through the page cache, or copies from `map`. This also follows a direct read that has
- * failed, and finds the reason. */
-static int read_in_steps(struct blob_io *io, const char *map)
+/* Reads through the page cache. This also follows a direct read that has failed, and finds the
+ * reason. On a tmpfs, a copy from a mapping takes more time than this. */
+static int read_in_steps(struct blob_io *io)
 {
-    size_t step = !io->arrived ? io->length : map ? MAP_STEP : READ_STEP;
+    size_t step = io->arrived ? READ_STEP : io->length;
 
     while (io->done < io->length) {
         size_t length = io->length - io->done < step ? io->length - io->done : step;
-        char *to = (char *)io->buffer + io->done;
-        ssize_t n = (ssize_t)length;
+        ssize_t n = pread(io->blob->fd, (char *)io->buffer + io->done, length,
+                          (off_t)(io->offset + io->done));
 
-        if (map)
-            memcpy(to, map + io->offset + io->done, length);
-        else
-            n = pread(io->blob->fd, to, length, (off_t)(io->offset + io->done));
         if (n < 0 && errno == EINTR)
             continue;
         if (n <= 0)
@@ -198,7 +186,7 @@ static int read_in_steps(struct blob_io *io, const char *map)
 static int finish_direct_read(struct blob_io *io, ssize_t result)
 {
     if (result != (ssize_t)io->length)
-        return read_in_steps(io, NULL);
+        return read_in_steps(io);
     io->done = io->length;
     return 0;
 }
@@ -225,7 +213,6 @@ static int start_file_read(struct blob_queue *base, struct blob_io *io)
 {
     struct file_queue *queue = (struct file_queue *)base;
     const struct file_blob *file = (const struct file_blob *)io->blob;
-    bool within = io->offset <= file->size && io->length <= file->size - io->offset;
 
     if (io->offset > INT64_MAX) /* beyond the end of any file, but pread(2) refuses it */
         return 0;
@@ -236,7 +223,7 @@ static int start_file_read(struct blob_queue *base, struct blob_io *io)
         io->length >= DIRECT_MINIMUM &&
         !is_in_page_cache(file->base.fd, io->offset + io->length / 2))
         return start_direct_read(queue, file->direct, io);
-    return read_in_steps(io, queue->access == BLOB_QUEUED && within ? file->map : NULL);
+    return read_in_steps(io);
 }
 
 static int complete_file_read(struct blob_queue *base, bool wait, struct blob_io **ret_io)

@@ -40,7 +40,7 @@ static int set_up(void **state)
     return scene->directory < 0;
 }
 
-/* A snapshot on a tmpfs, whose shards can be mapped. */
+/* A snapshot on a tmpfs. */
 static int set_up_in_memory(void **state)
 {
     CLEANUP(free_ptr) char *before = text_copy_or_null(getenv("TMPDIR"));
@@ -252,8 +252,7 @@ static int read_first_extent(const struct scene *scene, char data[12288], struct
     return fixture_read_extent(bulk, bulk->index.extents, data, error);
 }
 
-/* A shard that is too short must not be read from a mapping: that would kill the process. */
-static void test_mapped_shards(void **state)
+static void test_shards_in_memory(void **state)
 {
     const struct scene *scene = *state;
     CLEANUP(close_fd) int shard = openat(scene->directory, "bulk/0", O_RDWR | O_CLOEXEC);
@@ -486,7 +485,7 @@ int main(void)
         TEST(test_damaged_shard),
         TEST(test_several_threads),
         TEST(test_damaged_extent_is_not_read),
-        cmocka_unit_test_setup_teardown(test_mapped_shards, set_up_in_memory, tear_down),
+        cmocka_unit_test_setup_teardown(test_shards_in_memory, set_up_in_memory, tear_down),
         cmocka_unit_test_setup_teardown(test_checked_bytes_are_used, set_up_in_memory, tear_down),
         TEST(test_damaged_index),
         TEST(test_missing_and_resized),
