@@ -253,7 +253,7 @@ static void *provide_sink_buffer(void *context, size_t size)
     struct load_thread *thread = context;
 
     (void)size;
-    if (thread->job->plan.in_place && thread->next_is_plain)
+    if (thread->job->plan.into_sink && thread->next_is_plain)
         (void)thread->sink->buffer(thread->context, &thread->provided, NULL);
     return thread->provided;
 }
@@ -351,7 +351,7 @@ static int run_load_job(struct load_job *job, struct error *error)
                                        .count = plan->slices,
                                        .source = {.ops = &source, .context = job},
                                        .sink = {.ops = &sink, .context = job},
-                                       .buffers = {.ops = plan->in_place ? NULL : &buffers,
+                                       .buffers = {.ops = plan->into_sink ? NULL : &buffers,
                                                    .context = job,
                                                    .size = plan->buffer_size,
                                                    .maximum = plan->buffers},

@@ -90,7 +90,7 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
 
     plan->buffer_size = EXTENT_ALIGNMENT;
     plan->counts_stored = !load->sink.write;
-    plan->in_place = load->sink.buffer && !remote;
+    plan->into_sink = load->sink.buffer && !remote;
     plan->extents = calloc(bulk->index.count + 1, sizeof *plan->extents);
     plan->starts = calloc(slices, sizeof *plan->starts);
     plan->sizes = calloc(slices, sizeof *plan->sizes);
@@ -103,7 +103,7 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
         plan->run_bytes =
             MIN(MAX(stored / REMOTE_READS / 2, REMOTE_RUN_MINIMUM), REMOTE_RUN_MAXIMUM);
     else /* the buffer of a sink takes one extent */
-        plan->run_bytes = plan->in_place ? 0 : LOCAL_RUN_BYTES;
+        plan->run_bytes = plan->into_sink ? 0 : LOCAL_RUN_BYTES;
     plan->buffer_size = roundup(MAX(plan->buffer_size, plan->run_bytes), (size_t)EXTENT_ALIGNMENT);
     divide_into_slices(plan);
     plan->threads = load->threads ? copy_threads(load->threads) : bulk_threads(bulk, load->access);

@@ -10,7 +10,7 @@
 
 struct load_plan {
     bool counts_stored; /* the sink has no `write` */
-    bool in_place;      /* each read goes to the buffer of the sink if it can */
+    bool into_sink;     /* each read goes to the buffer of the sink if it can */
     struct extent *extents;
     size_t count;
     size_t *starts;  /* number of the first extent of each slice, and `count` at the end */

@@ -110,8 +110,8 @@ static int close_file_thread(void *thread, struct error *error)
     return 0;
 }
 
-static int write_contents(void *thread, const struct extent *extent, const void *data,
-                          struct error *error)
+static int write_file_extent(void *thread, const struct extent *extent, const void *data,
+                             struct error *error)
 {
     struct open_file *file = thread;
     const struct file_load *load = file->load;
@@ -133,7 +133,7 @@ static int load_contents(struct file_load *files, unsigned threads, struct error
      * one. */
     const struct bulk_load load = {
         .filter = select_contents,
-        .sink = {.open = open_file_thread, .close = close_file_thread, .write = write_contents},
+        .sink = {.open = open_file_thread, .close = close_file_thread, .write = write_file_extent},
         .context = files,
         .access = BLOB_DIRECT,
         .threads = threads,
