@@ -51,3 +51,6 @@ static inline void reporter_note(struct reporter *reporter, const char *message)
     if (reporter && reporter->operations->note)
         reporter->operations->note(reporter, message);
 }
+
+void reporter_notef(struct reporter *reporter, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));

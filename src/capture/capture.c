@@ -79,15 +79,14 @@ static void report_warnings(const struct capture_request *request,
 {
     for (size_t i = 0; i < report->count; i++) {
         const struct preflight_finding *finding = &report->findings[i];
-        CLEANUP(free_ptr) char *text = NULL, *note = NULL;
+        CLEANUP(free_ptr) char *text = NULL;
 
         /* A group finds out later which connections lead to its members. */
         if (finding->level != PREFLIGHT_WARN ||
             (request->group && text_equal(finding->code, "tcp-outside")))
             continue;
         text = preflight_finding_text(finding);
-        note = text_format("%s [%s]", text, finding->code);
-        reporter_note(request->reporter, note);
+        reporter_notef(request->reporter, "%s [%s]", text, finding->code);
     }
 }
 
@@ -133,6 +132,10 @@ static int publish_snapshot(struct capture *capture, struct error *error)
     if (r == 0)
         r = snapshot_writer_publish(capture->snapshot.writer, manifest, error);
     json_decref(manifest);
+    if (snapshot_writer_is_published(capture->snapshot.writer))
+        capture->snapshot.reference =
+            text_format("%s@%s", snapshot_writer_id(capture->snapshot.writer),
+                        snapshot_writer_version(capture->snapshot.writer));
     return r < 0 ? r : fault_point("capture-published", error);
 }
 
@@ -156,18 +159,15 @@ static void record_snapshot_of_workload(const struct capture *capture, const cha
 static int commit_end_of_source(struct capture *capture, struct criu_session *session,
                                 struct error *error)
 {
-    const struct snapshot_writer *writer = capture->snapshot.writer;
-    CLEANUP(free_ptr)
-    char *reference =
-        text_format("%s@%s", snapshot_writer_id(writer), snapshot_writer_version(writer));
     int r = criu_session_check_alive(session, error);
 
     if (r < 0)
         return r;
     /* Recorded before the source is killed, because this process may be killed right after it. */
     if (capture->source.workload)
-        record_snapshot_of_workload(capture, reference);
-    r = capture_gpus_commit(&capture->gpus, error);
+        record_snapshot_of_workload(capture, capture->snapshot.reference);
+    /* Until here the broker returns the GPU state if the capture fails or is killed. */
+    r = cuda_group_commit(&capture->gpus.group, error);
     /* If CRIU was killed meanwhile, the source runs again. With GPUs there is no way back. */
     if (r == 0 && capture->gpus.group.count == 0)
         r = criu_session_check_alive(session, error);
@@ -200,7 +200,7 @@ static int inspect_source(struct capture *capture, struct error *error)
     r = capture_source_find(capture->request, &capture->source, error);
     if (r < 0)
         return r;
-    r = capture_source_lock(&capture->source, error);
+    r = capture_source_lock(&capture->source, false, error);
     if (r < 0)
         return r;
     r = capture_source_read(capture->request, &capture->source, error);
@@ -471,11 +471,17 @@ static int lock_gpus(struct capture *capture, struct error *error)
     capture->frozen_at = clock_now_usec();
     r = capture_group_idle_gpus(capture, error);
     if (r == 0)
-        r = capture_gpus_lock(&capture->gpus, capture_timeout(capture->request), error);
+        r = cuda_group_quiesce(&capture->gpus.group, capture_timeout(capture->request) * 1000,
+                               error);
+    if (r == 0)
+        r = capture_gpus_check_paths(&capture->gpus, error);
+    if (r == 0)
+        r = fault_point("capture-locked", error);
     return r < 0 ? r : capture_device_memory_start(capture, error);
 }
 
-/* Starts the broker's side of CRIU's plugin. */
+/* CRIU's plugin asks the broker to save each process when the whole tree is frozen. So GPU state
+ * and memory are of the same moment. */
 static int start_plugin(struct capture *capture, int *ret_plugin, struct error *error)
 {
     int r;
@@ -485,10 +491,11 @@ static int start_plugin(struct capture *capture, int *ret_plugin, struct error *
     if (r < 0)
         return r;
     r = fault_point("capture-freeze", error);
-    return r < 0 ? r
-                 : capture_gpus_open_plugin(&capture->gpus,
-                                            snapshot_writer_directory(capture->snapshot.writer),
-                                            ret_plugin, error);
+    if (r < 0 || capture->gpus.group.count == 0)
+        return r;
+    return cuda_group_plugin_for_dump(&capture->gpus.group,
+                                      snapshot_writer_directory(capture->snapshot.writer),
+                                      ret_plugin, error);
 }
 
 /* All steps of a capture in order. Any failure before the source has continued or ended lets it
@@ -539,22 +546,13 @@ static void keep_or_remove_logs(const struct capture *capture, int result, bool 
                                 struct error *error)
 {
     const char *path = capture->snapshot.logs_path;
-    char *whole;
 
     if (!path)
         return;
-    if ((result == 0 || error_is(error, "interrupted") || retried) &&
-        !capture->request->keep_logs) {
+    if ((result == 0 || error_is(error, "interrupted") || retried) && !capture->request->keep_logs)
         (void)directory_remove_all(AT_FDCWD, path);
-        return;
-    }
-    logs_keep(path, capture->snapshot.logs);
-    (void)rmdir(path); /* if it is empty, the message must not name it */
-    if (result < 0 && faccessat(AT_FDCWD, path, F_OK, 0) == 0) {
-        whole = text_format("%s (logs: %s)", error->message, path);
-        free(error->message);
-        error->message = whole;
-    }
+    else
+        logs_keep(path, capture->snapshot.logs, result < 0 ? error : NULL);
 }
 
 static void capture_done(struct capture *capture)
@@ -579,6 +577,7 @@ static void capture_done(struct capture *capture)
     close_fd(&snapshot->images);
     close_fd(&snapshot->stored);
     close_fd(&snapshot->logs);
+    free(snapshot->reference);
     free(snapshot->logs_path);
     capture_gpus_done(&capture->gpus);
     capture_source_done(&capture->source);
@@ -607,7 +606,7 @@ static int capture_once(const struct capture_request *request, const struct erro
     capture.expects_connections = error_is(previous, "tcp-busy");
     r = capture_steps(&capture, &failure);
     if (r < 0) {
-        capture_gpus_abort(&capture.gpus);
+        (void)cuda_group_abort(&capture.gpus.group, NULL);
         capture_device_memory_recover(&capture);
         forget_snapshot_of_workload(&capture);
         r = capture_explain_failure(&capture.source, r, &failure);

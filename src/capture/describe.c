@@ -13,7 +13,6 @@
 #include "capture/container.h"
 #include "capture/steps.h"
 #include "proc/processor.h"
-#include "state/attributes.h"
 
 static json_t *make_json_text(const char *text)
 {

@@ -6,7 +6,6 @@
 
 #include "basic/cleanup.h"
 #include "basic/fault.h"
-#include "basic/file.h"
 #include "basic/text.h"
 #include "capture/gpu-worker.h"
 #include "capture/steps.h"

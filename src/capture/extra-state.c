@@ -7,10 +7,8 @@
 
 #include "basic/cleanup.h"
 #include "basic/fault.h"
-#include "basic/file.h"
 #include "basic/text.h"
 #include "capture/container.h"
-#include "capture/files.h"
 #include "criu/images/images.h"
 #include "criu/images/memory.h"
 #include "criu/images/sessions.h"

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "capture/files.h"
-
+/* Saves what a restore needs from the file system, while the tree is frozen. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -11,11 +10,13 @@
 #include "basic/text.h"
 #include "capture/container.h"
 #include "capture/socket-names.h"
+#include "capture/steps.h"
 #include "criu/images/images.h"
 #include "proc/descriptors.h"
 #include "proc/maps.h"
 #include "proc/process.h"
 #include "proc/restricted-files.h"
+#include "state/enter.h"
 #include "state/file-identity.h"
 #include "state/kept-files.h"
 #include "state/kinds.h"
@@ -94,14 +95,6 @@ int capture_open_bulk(void *context, struct bulk_writer **ret_bulk, struct error
     return snapshot_writer_begin_bulk(capture->snapshot.writer, ret_bulk, error);
 }
 
-static int open_source_root(pid_t namespace_pid)
-{
-    CLEANUP(free_ptr)
-    char *path = namespace_pid ? text_format("/proc/%d/root", (int)namespace_pid) : text_copy("/");
-
-    return open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-}
-
 /* Checks that a snapshot of a container reveals no deleted file that its processes couldn't read,
  * and reads their rights into `threads`. */
 static int check_container_rights(const struct capture_snapshot *snapshot,
@@ -177,7 +170,7 @@ int capture_save_files(struct capture *capture, struct error *error)
     static const struct rootfs_ids same_ids;
     const struct capture_source *source = &capture->source;
     const struct capture_snapshot *snapshot = &capture->snapshot;
-    CLEANUP(close_fd) int root = open_source_root(source->namespace_pid);
+    CLEANUP(close_fd) int root = open_root_of(source->namespace_pid);
     CLEANUP(criu_threads_done) struct criu_threads threads = CRIU_THREADS_INIT;
     struct kept_files_request request = {
         .snapshot = snapshot_writer_directory(snapshot->writer),

@@ -71,7 +71,7 @@ int capture_await_gpu_worker(struct capture_gpus *gpus, struct device_save **sav
                                                  "cuda-gpu-missing",  "cuda-out-of-memory",
                                                  "gpu-memory-worker", NULL};
     CLEANUP(error_done) struct error cause = ERROR_INIT;
-    CLEANUP(free_ptr) char *obstacle = NULL, *note = NULL;
+    CLEANUP(free_ptr) char *obstacle = NULL;
     int r = device_save_await_ready(*save, &cause);
 
     if (r == 0 && device_save_check_gpus(*save, &cause) == 0)
@@ -88,9 +88,9 @@ int capture_await_gpu_worker(struct capture_gpus *gpus, struct device_save **sav
         return 0; /* perhaps that GPU has nothing to copy */
     device_save_free(STEAL_PTR(*save));
     use_staged_path(gpus);
-    note = text_format("the driver copies GPU memory through host memory, which takes longer: %s "
-                       "[gpu-memory-staged]",
-                       cause.message);
-    reporter_note(reporter, note);
+    reporter_notef(reporter,
+                   "the driver copies GPU memory through host memory, which takes longer: %s "
+                   "[gpu-memory-staged]",
+                   cause.message);
     return 0;
 }

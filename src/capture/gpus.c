@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
-#include "basic/fault.h"
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "capture/gpu-worker.h"
@@ -202,34 +201,6 @@ char *capture_gpus_list(const struct capture_gpus *gpus, const struct capture_so
     return list;
 }
 
-/* The driver finishes running work and blocks new calls. Device memory doesn't change any more, but
- * threads that don't call CUDA still run. */
-int capture_gpus_lock(struct capture_gpus *gpus, unsigned timeout_seconds, struct error *error)
-{
-    int r = cuda_group_quiesce(&gpus->group, timeout_seconds * 1000, error);
-
-    if (r == 0)
-        r = capture_gpus_check_paths(gpus, error);
-    return r < 0 ? r : fault_point("capture-locked", error);
-}
-
-/* CRIU's plugin asks the broker to save each process when the whole tree is frozen. So GPU state
- * and memory are of the same moment. */
-int capture_gpus_open_plugin(struct capture_gpus *gpus, int directory, int *ret_socket,
-                             struct error *error)
-{
-    if (gpus->group.count == 0)
-        return 0;
-    return cuda_group_plugin_for_dump(&gpus->group, directory, ret_socket, error);
-}
-
-/* Until this call the broker returns the GPU state to all processes if the capture fails or is
- * killed. */
-int capture_gpus_commit(struct capture_gpus *gpus, struct error *error)
-{
-    return cuda_group_commit(&gpus->group, error);
-}
-
 int capture_gpus_finish(struct capture_gpus *gpus, int result, struct error *error)
 {
     CLEANUP(error_done) struct error cause = ERROR_INIT;
@@ -246,11 +217,6 @@ int capture_gpus_finish(struct capture_gpus *gpus, int result, struct error *err
     error_done(error);
     error_move(error, &cause);
     return r;
-}
-
-void capture_gpus_abort(struct capture_gpus *gpus)
-{
-    (void)cuda_group_abort(&gpus->group, NULL);
 }
 
 void capture_gpus_done(struct capture_gpus *gpus)

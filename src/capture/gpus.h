@@ -33,28 +33,12 @@ int capture_gpus_describe(struct capture_gpus *gpus, const struct capture_source
 /* The ids of these processes in CRIU's pid namespace, "12,15". The caller frees the text. */
 char *capture_gpus_list(const struct capture_gpus *gpus, const struct capture_source *source);
 
-/* Stops all these processes from submitting work to GPUs. After a failure, all of them can
- * again. */
-int capture_gpus_lock(struct capture_gpus *gpus, unsigned timeout_seconds, struct error *error);
-
 /* Checks that the device paths of locked processes are still right. If not ("gpu-memory-changed"),
  * the capture has to begin again. */
 int capture_gpus_check_paths(const struct capture_gpus *gpus, struct error *error);
 
-/* Opens the socket between CRIU's plugin and the broker. `ret_socket` is unchanged if the broker
- * has nothing to save. `directory` is that of the snapshot. */
-int capture_gpus_open_plugin(struct capture_gpus *gpus, int directory, int *ret_socket,
-                             struct error *error);
-
-/* Tells the broker that CRIU is about to kill the processes, so that it doesn't restore their GPU
- * state. */
-int capture_gpus_commit(struct capture_gpus *gpus, struct error *error);
-
 /* Call this after CRIU has ended with `result`. Returns `result`, unless the driver has reported an
  * error. That one is the cause, and replaces the error of CRIU. */
 int capture_gpus_finish(struct capture_gpus *gpus, int result, struct error *error);
-
-/* Lets all processes run again after a failure, even if CRIU or a helper process has died. */
-void capture_gpus_abort(struct capture_gpus *gpus);
 
 void capture_gpus_done(struct capture_gpus *gpus);

@@ -5,7 +5,6 @@
 #include "basic/clock.h"
 #include "basic/fault.h"
 #include "basic/interrupt.h"
-#include "basic/text.h"
 #include "capture/steps.h"
 #include "proc/namespaces.h"
 #include "store/store.h"
@@ -44,12 +43,9 @@ int capture_rehearse(struct capture *capture, struct error *error)
 {
     const struct capture_request *request = capture->request;
     const struct snapshot_writer *writer = capture->snapshot.writer;
-    CLEANUP(free_ptr)
-    char *reference =
-        text_format("%s@%s", snapshot_writer_id(writer), snapshot_writer_version(writer));
     const struct capture_rehearsal rehearsal = {.store = request->store,
                                                 .state = request->state,
-                                                .reference = reference,
+                                                .reference = capture->snapshot.reference,
                                                 .source = capture->source.root,
                                                 .container = capture->source.container != NULL,
                                                 .logs = capture->snapshot.logs,
@@ -70,7 +66,8 @@ int capture_rehearse(struct capture *capture, struct error *error)
         return 0;
     deleted = capture_delete_snapshot(capture);
     if (deleted < 0)
-        return error_wrap(error, r, "The rehearsal failed: delete the snapshot %s", reference);
+        return error_wrap(error, r, "The rehearsal failed: delete the snapshot %s",
+                          capture->snapshot.reference);
     if (deleted == STORE_FREED_LATER)
         reporter_note(request->reporter, STORE_FREED_LATER_NOTE);
     return error_wrap(error, r, "The rehearsal failed, and the snapshot was deleted");

@@ -14,6 +14,7 @@
 #include "basic/cleanup.h"
 #include "basic/clock.h"
 #include "basic/fault.h"
+#include "basic/lock.h"
 #include "basic/text.h"
 #include "capture/container.h"
 #include "capture/file-servers.h"
@@ -89,7 +90,7 @@ int capture_source_find(const struct capture_request *request, struct capture_so
     return r < 0 ? r : capture_container_find(request, source, error);
 }
 
-int capture_source_lock(struct capture_source *source, struct error *error)
+int capture_source_lock(struct capture_source *source, bool wait, struct error *error)
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/%d", (int)source->root);
 
@@ -99,6 +100,8 @@ int capture_source_lock(struct capture_source *source, struct error *error)
     if (source->lock < 0)
         return error_set(error, "process-gone", errno, "Process %d does not exist",
                          (int)source->root);
+    if (wait)
+        return lock_wait(source->lock, error);
     if (flock(source->lock, LOCK_EX | LOCK_NB) == 0)
         return 0;
     close_fd(&source->lock);

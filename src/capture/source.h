@@ -39,8 +39,8 @@ int capture_source_find(const struct capture_request *request, struct capture_so
                         struct error *error);
 
 /* Locks the tree against other captures, by whatever name they know it. The kernel drops the lock
- * when this process ends. Error: "checkpoint-running". */
-int capture_source_lock(struct capture_source *source, struct error *error);
+ * when this process ends. Errors: "checkpoint-running", or with `wait` those of lock_wait(). */
+int capture_source_lock(struct capture_source *source, bool wait, struct error *error);
 
 /* Reads the processes and their connections to others. `state`: the directory with the state of
  * workloads. Errors: "workload-suspended"; "left-behind" or "container-exec" if some processes of

@@ -111,9 +111,6 @@ int capture_stage(struct capture *capture, struct error *error)
 int capture_delete_snapshot(struct capture *capture)
 {
     const struct snapshot_writer *writer = capture->snapshot.writer;
-    CLEANUP(free_ptr)
-    char *reference =
-        text_format("%s@%s", snapshot_writer_id(writer), snapshot_writer_version(writer));
 
     /* CRIU's links to deleted files go first: they are recognised by the permanent names, which are
      * deleted with the snapshot. */
@@ -122,5 +119,5 @@ int capture_delete_snapshot(struct capture *capture)
      * it, because the broker and other children have it open, too. */
     (void)flock(snapshot_writer_directory(writer), LOCK_UN);
     snapshot_writer_free(STEAL_PTR(capture->snapshot.writer));
-    return store_delete(capture->request->store, reference, NULL);
+    return store_delete(capture->request->store, capture->snapshot.reference, NULL);
 }

@@ -35,7 +35,8 @@ struct capture_extra_state {
  */
 struct capture_snapshot {
     struct snapshot_writer *writer;
-    int images; /* open directory with CRIU's images, in memory */
+    char *reference; /* ID@VERSION, once it is published */
+    int images;      /* open directory with CRIU's images, in memory */
     /* open directory for the images in the snapshot; has the memory of processes from the start */
     int stored;
     int logs;        /* open directory in memory where CRIU works and logs */
@@ -92,6 +93,13 @@ int capture_request_dump(const struct capture *capture, struct criu_session *ses
 /* Saves everything that CRIU leaves out, after CRIU's dump and while the tree is frozen, and adapts
  * CRIU's images for a restore (extra-state.c). */
 int capture_save_extra_state(struct capture *capture, struct error *error);
+
+/* Saves names of sockets, files that a restore may miss, and the kinds of state (files.c). Call it
+ * after remap_save_names(). */
+int capture_save_files(struct capture *capture, struct error *error);
+
+/* The function `open` of struct large_files. `context` is the capture. */
+int capture_open_bulk(void *context, struct bulk_writer **ret_bulk, struct error *error);
 
 /* Reads what only an open file reveals, through a copy of its descriptor: options of sockets, FIFOs
  * without a writer, and unread data that will be lost, which it reports (descriptors.c). */

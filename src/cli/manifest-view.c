@@ -53,13 +53,6 @@ double view_real(const json_t *object, const char *path)
     return isfinite(number) && number > 0 ? number : 0;
 }
 
-const json_t *view_array(const json_t *object, const char *path)
-{
-    const json_t *value = view_value(object, path);
-
-    return json_is_array(value) ? value : NULL;
-}
-
 char *view_command(const json_t *value)
 {
     struct buffer line = BUFFER_INIT(64 * 1024);
@@ -105,12 +98,12 @@ static char *join_distinct_texts(const json_t *list, const char *path)
 
 char *view_ports(const json_t *manifest)
 {
-    return join_distinct_texts(view_array(manifest, "names"), "tcp");
+    return join_distinct_texts(view_value(manifest, "names"), "tcp");
 }
 
 char *view_environment(const json_t *manifest)
 {
-    return join_distinct_texts(view_array(manifest, "environment_names"), "");
+    return join_distinct_texts(view_value(manifest, "environment_names"), "");
 }
 
 const char *view_host(const json_t *manifest)
@@ -217,7 +210,7 @@ char *view_bulk_summary(const json_t *manifest)
 {
     CLEANUP(free_ptr) char *zero = text_bytes(view_number(manifest, "bulk.zero"));
     uint64_t extents = view_number(manifest, "bulk.extents");
-    size_t files = json_array_size(view_array(manifest, "bulk.shards"));
+    size_t files = json_array_size(view_value(manifest, "bulk.shards"));
 
     return text_format("%" PRIu64 " extent%s in %zu file%s, %s of it zero", extents,
                        extents == 1 ? "" : "s", files, files == 1 ? "" : "s", zero);
@@ -225,7 +218,7 @@ char *view_bulk_summary(const json_t *manifest)
 
 struct view_phase *view_phases(const json_t *manifest, size_t *ret_count, double *ret_total)
 {
-    const json_t *list = view_array(manifest, "phases");
+    const json_t *list = view_value(manifest, "phases");
     size_t count = json_array_size(list);
     struct view_phase *phases;
     double end = 0, total = 0;

@@ -18,9 +18,6 @@ const char *view_known(const char *text);
 uint64_t view_number(const json_t *object, const char *path);
 double view_real(const json_t *object, const char *path);
 
-/* The array at `path`, or NULL. Borrowed. */
-const json_t *view_array(const json_t *object, const char *path);
-
 /* The value at `path`, or NULL. Borrowed. */
 const json_t *view_value(const json_t *object, const char *path);
 

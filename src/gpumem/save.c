@@ -468,14 +468,13 @@ int device_save_check_gpus(const struct device_save *save, struct error *error)
 void device_save_report_zeros(const struct device_save *save, struct reporter *reporter)
 {
     CLEANUP(error_done) struct error problem = ERROR_INIT;
-    CLEANUP(free_ptr) char *note = NULL;
 
     if (unpack_problem(&save->problems->zeros, &problem) == 0)
         return;
-    note = text_format(
+    reporter_notef(
+        reporter,
         "the GPU can't search its memory for zeros, so all of it is read: %s [gpu-zeros-copied]",
         problem.message);
-    reporter_note(reporter, note);
 }
 
 int device_save_await_read(struct device_save *save, const struct progress *progress,

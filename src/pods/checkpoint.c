@@ -199,8 +199,6 @@ static int check_source_end(struct saving *saving, struct error *error)
 /* Without an agent on the node, nothing would ever happen. So tell the user after a while. */
 static void note_missing_agent(struct saving *saving)
 {
-    CLEANUP(free_ptr) char *note = NULL;
-
     if (pod_stage_of(saving->pod, saving->container, CONDITION_CHECKPOINTED) != POD_IS_READY) {
         saving->ready_usec = 0;
     } else if (!saving->ready_usec) {
@@ -209,9 +207,9 @@ static void note_missing_agent(struct saving *saving)
                has_passed(saving, saving->ready_usec, IDLE_SEC)) {
         /* This value means that the note was shown, so that it is not repeated. */
         saving->ready_usec = UINT64_MAX;
-        note = text_format("No agent has started to save the pod; check that one runs on node '%s'",
-                           kube_text(saving->pod, "spec", "nodeName"));
-        reporter_note(saving->reporter, note);
+        reporter_notef(saving->reporter,
+                       "No agent has started to save the pod; check that one runs on node '%s'",
+                       kube_text(saving->pod, "spec", "nodeName"));
     }
 }
 
@@ -267,15 +265,14 @@ static int wait_for_agent(struct saving *saving, struct error *error)
 static void remove_job(const struct saving *saving)
 {
     struct error error = ERROR_INIT;
-    CLEANUP(free_ptr) char *note = NULL;
 
     if (source_job_delete(saving->client, saving->job, &error) == 0 ||
         error_is(&error, "kube-not-found")) {
         error_done(&error);
         return;
     }
-    note = text_format("Job '%s' could not be removed: %s", kube_name(saving->job), error.message);
-    reporter_note(saving->reporter, note);
+    reporter_notef(saving->reporter, "Job '%s' could not be removed: %s", kube_name(saving->job),
+                   error.message);
     error_done(&error);
 }
 

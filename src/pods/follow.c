@@ -234,9 +234,8 @@ int pod_follow(struct pod_follower *follower, const json_t *pod, struct error *e
 static int show_line(char *line, size_t length, void *context)
 {
     CLEANUP(free_ptr) char *clean = printable_copy(line, length, LINE_MAXIMUM);
-    CLEANUP(free_ptr) char *note = text_format("log: %s", clean);
 
-    reporter_note(context, note);
+    reporter_notef(context, "log: %s", clean);
     return 0;
 }
 

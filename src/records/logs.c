@@ -55,12 +55,18 @@ int logs_open(const char *state, const char *label, int users, char **ret_path, 
     return 0;
 }
 
-void logs_keep(const char *path, int fd)
+void logs_keep(const char *path, int fd, struct error *failure)
 {
     CLEANUP(close_fd) int directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
     if (directory >= 0 && fd >= 0)
         (void)working_directory_copy(fd, directory, NULL);
+    (void)rmdir(path); /* if it is empty, the message must not name it */
+    if (failure && access(path, F_OK) == 0) {
+        CLEANUP(free_ptr) char *before = failure->message;
+
+        failure->message = text_format("%s (logs: %s)", before, path);
+    }
 }
 
 void logs_remove(const char *path)

@@ -17,8 +17,9 @@
 int logs_open(const char *state, const char *label, int users, char **ret_path, int *ret_fd,
               struct error *error);
 
-/* Copies the logs from memory to the directory after a failure. Ignores errors. */
-void logs_keep(const char *path, int fd);
+/* Copies the logs from memory to the directory, and adds its path to the message of `failure`,
+ * which may be NULL. Ignores errors. */
+void logs_keep(const char *path, int fd, struct error *failure);
 
 /* Removes the directory after a success, and its parent if that is empty. */
 void logs_remove(const char *path);

@@ -248,12 +248,11 @@ int restore_check_writers(const struct restore *restore, struct error *error)
     if (shared) {
         CLEANUP(free_ptr)
         char *writer = describe_writer(restore->options->state, pids[count]);
-        CLEANUP(free_ptr)
-        char *note = text_format("%s also has %s open for writing, so that data in it gets "
-                                 "overwritten [file-written-twice]",
-                                 writer, shared->name);
 
-        reporter_note(restore->options->reporter, note);
+        reporter_notef(restore->options->reporter,
+                       "%s also has %s open for writing, so that data in it gets "
+                       "overwritten [file-written-twice]",
+                       writer, shared->name);
     }
     return 0;
 }

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "restore/device-memory.h"
-
+/* Brings device memory back that was copied beside CUDA's checkpoint. */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
 #include "basic/fault.h"
-#include "basic/file.h"
 #include "basic/text.h"
 #include "gpumem/direct.h"
 #include "proc/tree.h"

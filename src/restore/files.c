@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "restore/files.h"
-
+/* Restores what the processes need in the file system (capture/files.c). */
 #include <errno.h>
 
 #include "basic/cleanup.h"
 #include "basic/fault.h"
 #include "criu/images/sizes.h"
+#include "restore/steps.h"
 #include "state/kinds.h"
 
 int restore_compare_files(const struct restore *restore, struct error *error)

@@ -3,21 +3,20 @@
 #include "criu/images/labels.h"
 
 #include "basic/cleanup.h"
-#include "basic/text.h"
 #include "restore/steps.h"
 
 int restore_keep_labels(const struct restore *restore, struct error *error)
 {
-    CLEANUP(free_ptr) char *own = security_label_read(0), *dropped = NULL, *note = NULL;
+    CLEANUP(free_ptr) char *own = security_label_read(0), *dropped = NULL;
     const struct criu_labels_request request = {.module = security_module_find(), .own = own};
     int r = criu_labels_prepare(restore->images, &request, &dropped, error);
 
     if (r < 0 || !dropped)
         return r;
-    note = text_format("The processes lose their security label %s, because this machine has %s "
-                       "[label-lost]",
-                       dropped, security_module_name(request.module));
-    reporter_note(restore->options->reporter, note);
+    reporter_notef(restore->options->reporter,
+                   "The processes lose their security label %s, because this machine has %s "
+                   "[label-lost]",
+                   dropped, security_module_name(request.module));
     return 0;
 }
 

@@ -6,7 +6,6 @@
 
 #include "basic/cleanup.h"
 #include "basic/clock.h"
-#include "basic/text.h"
 #include "records/workloads.h"
 #include "restore/tree.h"
 
@@ -40,14 +39,12 @@ void tree_restore_report_later_changes(const struct tree_restore *restore)
     const char *names[] = {restore->common.saved->name, restore->request->name};
 
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        CLEANUP(free_ptr) char *note = NULL;
-
         if (!names[i] || !has_later_changes(restore, names[i]))
             continue;
-        note = text_format("The workload '%s' ran on after this checkpoint of %s; the restored "
-                           "copy does not have its later changes [later-changes]",
-                           names[i], snapshot_created(restore->common.snapshot));
-        reporter_note(restore->common.options->reporter, note);
+        reporter_notef(restore->common.options->reporter,
+                       "The workload '%s' ran on after this checkpoint of %s; the restored "
+                       "copy does not have its later changes [later-changes]",
+                       names[i], snapshot_created(restore->common.snapshot));
         return;
     }
 }

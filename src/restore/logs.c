@@ -3,13 +3,11 @@
 #include "records/logs.h"
 
 #include <fcntl.h>
-#include <stdlib.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "basic/cleanup.h"
-#include "basic/text.h"
 #include "restore/steps.h"
 
 enum { COPY_MAXIMUM = 1 << 30 };
@@ -31,25 +29,13 @@ static void copy_log(const struct restore *restore)
     }
 }
 
-void restore_remove_logs(const struct restore *restore)
+void restore_finish_logs(const struct restore *restore, struct error *failure)
 {
     if (!restore->logs_path)
         return;
     copy_log(restore);
-    logs_remove(restore->logs_path);
-}
-
-void restore_keep_logs(const struct restore *restore, struct error *error)
-{
-    char *whole;
-
-    if (!restore->logs_path)
-        return;
-    copy_log(restore);
-    logs_keep(restore->logs_path, restore->logs);
-    if (unlinkat(AT_FDCWD, restore->logs_path, AT_REMOVEDIR) == 0)
-        return; /* the directory was empty: CRIU wrote no log */
-    whole = text_format("%s (logs: %s)", error->message, restore->logs_path);
-    free(error->message);
-    error->message = whole;
+    if (failure)
+        logs_keep(restore->logs_path, restore->logs, failure);
+    else
+        logs_remove(restore->logs_path);
 }

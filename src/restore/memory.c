@@ -8,7 +8,6 @@
 #include "basic/cleanup.h"
 #include "basic/text.h"
 #include "criu/images/reserve.h"
-#include "format/manifest.h"
 #include "proc/tree.h"
 #include "restore/steps.h"
 

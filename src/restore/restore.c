@@ -105,10 +105,7 @@ int restore_perform(struct restore *restore, struct error *error)
         restore->ops->keep(restore);
     group_leave(STEAL_PTR(restore->group), &failure);
     /* The files of a rehearsal end with it. Its capture has a copy of the log (`criu_log`). */
-    if (r < 0 && !rehearses)
-        restore_keep_logs(restore, &failure);
-    else
-        restore_remove_logs(restore);
+    restore_finish_logs(restore, r < 0 && !rehearses ? &failure : NULL);
     error_move(r < 0 ? error : NULL, &failure);
     return r;
 }

@@ -13,7 +13,6 @@
 #include "basic/installation.h"
 #include "basic/interrupt.h"
 #include "basic/lock.h"
-#include "basic/mount.h"
 #include "basic/text.h"
 #include "criu/images/deferred-state.h"
 #include "criu/images/images.h"
@@ -24,7 +23,6 @@
 #include "records/logs.h"
 #include "state/kinds.h"
 #include "state/remap.h"
-#include "store/store.h"
 #include "workload/watchdog.h"
 
 static int check_report(int result, struct verify_report *report, struct error *error)
@@ -47,6 +45,8 @@ int restore_open(struct restore *restore, struct error *error)
     r = store_materialize(options->store, options->reference, &restore->snapshot, error);
     if (r < 0)
         return r;
+    restore->reference =
+        text_format("%s@%s", snapshot_id(restore->snapshot), snapshot_version(restore->snapshot));
     r = restore_group_join(restore, error);
     if (r < 0)
         return r;
@@ -340,6 +340,7 @@ void restore_done(struct restore *restore)
     close_fd(&restore->images);
     close_fd(&restore->lock);
     close_fd(&restore->logs);
+    free(restore->reference);
     free(restore->logs_path);
     phases_done(&restore->phases);
     leaf_done(&restore->watchdog);

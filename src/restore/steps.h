@@ -8,9 +8,9 @@
 #include "criu/session.h"
 #include "cuda/worker/group.h"
 #include "format/manifest.h"
+#include "gpumem/load.h"
 #include "group/session.h"
 #include "proc/tree.h"
-#include "restore/device-memory.h"
 #include "restore/restore.h"
 #include "snapshot/read-ahead.h"
 #include "snapshot/snapshot.h"
@@ -24,6 +24,15 @@ struct restore_gpus {
     char *device_map;        /* NULL: the same GPUs as before */
     char *plugins;           /* directory of CRIU's plugin, or NULL */
     int plugin;              /* socket for the plugin, or -1 */
+};
+
+/* Device memory that was copied beside CUDA's checkpoint (gpumem/direct.h). It is read while CRIU
+ * and CUDA restore the processes. */
+struct restore_device_memory {
+    struct device_load *load; /* NULL: nothing to load */
+    struct device_target *targets;
+    pid_t *pids; /* pids of the same processes, once they exist */
+    size_t count;
 };
 
 /* Files that the processes will see and that exist already. */
@@ -64,6 +73,7 @@ struct restore {
     const struct restore_options *options;
     struct phases phases;
     struct snapshot *snapshot;
+    char *reference;                 /* its ID@VERSION */
     const struct description *saved; /* in `snapshot` */
     enum tcp_policy tcp;
     struct group *group; /* NULL: no other snapshots are restored together with this one */
@@ -172,8 +182,32 @@ int restore_prepare_images(struct restore *restore, int user_namespace, struct e
 int restore_keep_labels(const struct restore *restore, struct error *error);
 int restore_replace_labels(const struct restore *restore, const char *label, struct error *error);
 
+/* Creates missing files below `root`, the "/" of the processes, before CRIU runs. Records them in
+ * `restore->kept` for kept_files_remove(). */
+int restore_missing_files(struct restore *restore, int root,
+                          const struct rootfs_apply_options *options, struct error *error);
+
+/* Checks that the present files have not changed (state/kinds.h). Errors: "file-changed",
+ * "output-changed". */
+int restore_compare_files(const struct restore *restore, struct error *error);
+
+/* Lets CRIU accept present files of another size, as far as the request allows it. */
+int restore_accept_sizes(const struct restore *restore, struct error *error);
+
 /* Starts the broker and opens the socket for CRIU's plugin, if GPU state has to be restored. */
 int restore_open_gpus(struct restore *restore, struct error *error);
+
+/* Starts to read device memory, if there is any (device-memory.c). The device map must have been
+ * chosen. */
+int restore_device_memory_start(struct restore *restore, struct error *error);
+
+/* Finds the pids of the processes, which exist and are stopped. Error: "process-gone". */
+int restore_device_memory_find(struct restore *restore, struct error *error);
+
+/* Gives the memory to the processes. They run by now, but their calls to the GPU wait for this. */
+int restore_device_memory_return(struct restore *restore, struct error *error);
+
+void restore_device_memory_done(struct restore_device_memory *memory);
 
 /* Locks the snapshot against other restores if it has deleted files. CRIU creates a temporary name
  * for each, always the same one, so two restores would collide. Waits for the lock. CRIU inherits
@@ -222,15 +256,12 @@ int restore_complete_stopped_processes(struct restore *restore, struct error *er
  * for which their calls to the GPU wait. */
 int restore_finish_gpus(struct restore *restore, int result, struct error *error);
 
-/* Removes CRIU's logs after a success, and copies them before if the options request it
- * (logs.c). */
-void restore_remove_logs(const struct restore *restore);
+/* Copies CRIU's log if the options request it. Then keeps the logs and names them in `failure`, or
+ * removes them if that is NULL (logs.c). */
+void restore_finish_logs(const struct restore *restore, struct error *failure);
 
 /* Changes the error to "restored-killed" if the OOM killer is its likely cause (failure.c). */
 void restore_explain_failure(const struct restore *restore, struct error *error);
-
-/* Keeps CRIU's logs after a failure, and adds their path to the message (logs.c). */
-void restore_keep_logs(const struct restore *restore, struct error *error);
 
 /* Frees the addresses of saved connections in this network namespace (criu/sockets/orphans.h). */
 void restore_abort_orphaned_connections(const struct restore *restore);

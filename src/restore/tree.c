@@ -11,7 +11,6 @@
 #include "basic/fault.h"
 #include "basic/ipc.h"
 #include "basic/text.h"
-#include "restore/files.h"
 #include "restore/rehearsal.h"
 #include "restore/tree.h"
 #include "state/remap.h"
@@ -72,33 +71,6 @@ static int check_tree(struct restore *common, struct error *error)
     return restore_check_gpus(common, RESTORE_ALL_GPUS, error);
 }
 
-/* A user who gives no name expects to find the workload under its old one. */
-static void report_other_name(const struct tree_restore *restore)
-{
-    const char *expected = restore->common.saved->name;
-    CLEANUP(free_ptr) char *note = NULL;
-
-    if (restore->request->name || text_equal(restore->name, expected))
-        return;
-    note = text_format("Another workload has the name '%s', so the name of this copy is '%s'. Use "
-                       "--name to choose another one [name-in-use]",
-                       expected, restore->name);
-    reporter_note(restore->common.options->reporter, note);
-}
-
-/* The program at the other end of a pipe was not part of the workload, and is missing now. */
-static void report_pipe(const struct tree_restore *restore)
-{
-    CLEANUP(free_ptr) char *note = NULL;
-
-    if (!restore->common.saved->needs_pipe)
-        return;
-    note = text_format("What '%s' writes to a pipe now goes to its log: `snapshotctl logs %s` "
-                       "[pipe-outside]",
-                       restore->name, restore->name);
-    reporter_note(restore->common.options->reporter, note);
-}
-
 enum { NAME_TRIES = 40, NAME_PAUSE_MSEC = 50 };
 
 /* Chooses the name of a restored workload, normally that of its source. If a new workload has taken
@@ -124,10 +96,7 @@ static int claim_name(struct tree_restore *restore, struct error *error)
 {
     const char *state = restore->common.options->state;
     const char *name = restore->request->name;
-    const struct snapshot *snapshot = restore->common.snapshot;
-    CLEANUP(free_ptr)
-    char *reference = text_format("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot));
-    const struct workload_origin origin = {.snapshot = reference,
+    const struct workload_origin origin = {.snapshot = restore->common.reference,
                                            .store = store_name(restore->common.options->store)};
     int r = 0;
 
@@ -300,13 +269,12 @@ static int tree_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
 static void describe_restored_workload(struct tree_restore *restore)
 {
     const struct description *saved = restore->common.saved;
-    const struct snapshot *snapshot = restore->common.snapshot;
 
     restore->workload = (struct workload){
         .name = text_copy(restore->name),
         .mode = restore->mode,
         .command = json_incref((json_t *)(uintptr_t)saved->command),
-        .snapshot = text_format("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot)),
+        .snapshot = text_copy(restore->common.reference),
         .stdio = text_copy(stdio_name(saved->needs_terminal ? STDIO_PTY : STDIO_LOG)),
         .private_shm = has_own_shm(restore),
     };
@@ -361,8 +329,18 @@ static void keep_tree(struct restore *common)
     struct tree_restore *restore = (struct tree_restore *)common;
 
     clean_up_files(restore, false);
-    report_other_name(restore);
-    report_pipe(restore);
+    /* A user who gives no name expects to find the workload under its old one. */
+    if (!restore->request->name && !text_equal(restore->name, common->saved->name))
+        reporter_notef(common->options->reporter,
+                       "Another workload has the name '%s', so the name of this copy is '%s'. Use "
+                       "--name to choose another one [name-in-use]",
+                       common->saved->name, restore->name);
+    /* The program at the other end of a pipe was not part of the workload, and is missing now. */
+    if (common->saved->needs_pipe)
+        reporter_notef(common->options->reporter,
+                       "What '%s' writes to a pipe now goes to its log: `snapshotctl logs %s` "
+                       "[pipe-outside]",
+                       restore->name, restore->name);
 }
 
 static void undo_tree(struct restore *common)

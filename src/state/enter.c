@@ -40,3 +40,10 @@ int run_inside_namespaces(pid_t inside, int (*function)(void *context), void *co
     return inside ? child_run(CHILD_DIES_WITH_PARENT, enter_namespaces_and_fork, &call)
                   : function(context);
 }
+
+int open_root_of(pid_t inside)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/root", (int)inside);
+
+    return open(inside ? path : "/", O_PATH | O_DIRECTORY | O_CLOEXEC);
+}

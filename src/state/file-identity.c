@@ -116,8 +116,9 @@ static void add_digest(json_t *identity, int fd, off_t size)
         (void)json_object_set_new(identity, "digest", json_string(hex));
 }
 
-json_t *file_identities_read(const struct file_identities_request *request)
+static json_t *save_opened_files(const struct state_source *source)
 {
+    const struct file_identities_request *request = source->files;
     struct digest_budget budget = full_budget;
     json_t *list = json_array();
 
@@ -221,11 +222,6 @@ int file_identities_check(const json_t *list, int root, bool append_output, char
     if (r == 0)
         *ret_note = STEAL_PTR(note);
     return r;
-}
-
-static json_t *save_opened_files(const struct state_source *source)
-{
-    return file_identities_read(source->files);
 }
 
 static int check_opened_files(const json_t *list, const struct state_files *files,

@@ -37,14 +37,10 @@ struct file_identities_request {
     const void *context;
 };
 
-/* Describes the files while the processes are stopped. Returns the list `opened` of the manifest
- * (docs/snapshot-format.md). The caller releases it. */
-json_t *file_identities_read(const struct file_identities_request *request);
-
 /* Whether a path names the file in which a JVM publishes its counters. */
 bool file_is_jvm_statistics(const char *path);
 
-/* Returns an entry of such a list with name, size and time. The caller releases it. */
+/* Returns an entry of the list `opened` with name, size and time. The caller releases it. */
 json_t *file_identity_new(const char *path, const struct stat *st);
 
 /* Compares the files with the list. Missing files are ignored: other checks report them. So are

@@ -9,7 +9,6 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/name-list.h"
-#include "copy/file.h"
 #include "rootfs/rootfs.h"
 
 /* Older versions expect an index in this directory, so they fail instead of omitting the files. */

@@ -16,6 +16,7 @@
 #include "basic/json-build.h"
 #include "basic/text.h"
 #include "copy/helper.h"
+#include "state/enter.h"
 #include "state/kinds.h"
 
 /* Opens the directory of a name from the manifest, which is untrusted: symbolic links in it can't
@@ -131,10 +132,7 @@ static bool has_links(const json_t *names)
 static int link_sockets(const json_t *names, const struct state_target *target, struct error *error)
 {
     const struct credentials *creator = target->creator;
-    CLEANUP(free_ptr)
-    char *path =
-        target->inside ? text_format("/proc/%d/root", (int)target->inside) : text_copy("/");
-    CLEANUP(close_fd) int root = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(close_fd) int root = open_root_of(target->inside);
     struct link_job job = {.names = names, .root = root, .creator = creator};
 
     if (root < 0)

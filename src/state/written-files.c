@@ -154,8 +154,7 @@ static void search_current_directories(struct written_search *search,
         free(seen[--count]);
 }
 
-/* Omits the `opened` files, because file_identities_read() judges them. The list has the same form.
- */
+/* Omits open files, which are in the list `opened`; this one has the same form. */
 static json_t *written_files_read(const struct process_tree *tree, const struct criu_file *opened,
                                   size_t opened_count)
 {
@@ -183,16 +182,15 @@ static json_t *save_written_files(const struct state_source *source)
 static int report_changed_data(const json_t *list, const struct state_files *files,
                                struct error *error)
 {
-    CLEANUP(free_ptr) char *unused = NULL, *note = NULL;
+    CLEANUP(free_ptr) char *unused = NULL;
     CLEANUP(error_done) struct error change = ERROR_INIT;
 
     (void)error;
-    if (file_identities_check(list, files->root, false, &unused, &change) < 0) {
-        note = text_format("%s; a database would continue with older data and damage it "
-                           "[data-changed]",
-                           change.message);
-        reporter_note(files->reporter, note);
-    }
+    if (file_identities_check(list, files->root, false, &unused, &change) < 0)
+        reporter_notef(files->reporter,
+                       "%s; a database would continue with older data and damage it "
+                       "[data-changed]",
+                       change.message);
     return 0;
 }
 

@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "suspend/subject.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 
 #include "basic/cleanup.h"
-#include "basic/lock.h"
 #include "basic/text.h"
 #include "records/suspensions.h"
 #include "records/workloads.h"
@@ -33,19 +30,6 @@ static int find_root_process(const struct suspend_request *request, struct subje
     return r;
 }
 
-/* Takes the same lock as capture_source_lock(), but waits: for a checkpoint, or for the helpers of
- * a program that was just killed. */
-static int lock_process_tree(struct capture_source *source, struct error *error)
-{
-    CLEANUP(free_ptr) char *path = text_format("/proc/%d", (int)source->root);
-
-    source->lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (source->lock < 0)
-        return error_set(error, "process-gone", errno, "Process %d does not exist",
-                         (int)source->root);
-    return lock_wait(source->lock, error);
-}
-
 int subject_find(const struct suspend_request *request, struct subject *subject,
                  struct error *error)
 {
@@ -54,8 +38,9 @@ int subject_find(const struct suspend_request *request, struct subject *subject,
     pid_t root;
 
     suspensions_forget_ended(request->state);
+    /* This waits for a checkpoint, or for the helpers of a program that was just killed. */
     if (r == 0)
-        r = lock_process_tree(source, error);
+        r = capture_source_lock(source, true, error);
     if (r == 0)
         r = process_tree_read(source->root, &source->tree, error);
     if (r < 0)

@@ -172,11 +172,9 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
 
 void check_descriptors(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
-        for (size_t j = 0; j < inspected->descriptors.count; j++)
-            check_descriptor(inspection, inspected, &inspected->descriptors.descriptors[j]);
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected)
+            check_descriptor(inspection, inspected, descriptor);
     }
 }
 
@@ -184,12 +182,8 @@ bool refuse_write_leases(struct inspection *inspection)
 {
     bool found = false;
 
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
-        for (size_t j = 0; j < inspected->descriptors.count; j++) {
-            const struct descriptor *descriptor = &inspected->descriptors.descriptors[j];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected) {
             if (!descriptor->write_lease)
                 continue;
             finding_add(inspection, "write-lease", PREFLIGHT_REFUSE, inspected->process, NULL,

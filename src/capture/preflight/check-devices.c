@@ -50,8 +50,7 @@ static bool was_forked_from_cuda(const struct inspection *inspection,
 
     if (file_read(inspected->directory, "auxv", VECTOR_MAXIMUM, &own, &length) < 0 || length == 0)
         return false;
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *other = &inspection->processes[i];
+    FOR_EACH_PROCESS (other, inspection) {
         CLEANUP(free_ptr) char *its = NULL;
         size_t its_length;
 
@@ -151,12 +150,8 @@ static void check_terminal(struct inspection *inspection, const struct inspected
 
 void check_devices(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
-        for (size_t j = 0; j < inspected->descriptors.count; j++) {
-            const struct descriptor *descriptor = &inspected->descriptors.descriptors[j];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected) {
             if (descriptor->kind == DESCRIPTOR_CHARACTER_DEVICE)
                 check_character_device(inspection, inspected, descriptor);
             else if (descriptor->kind == DESCRIPTOR_TERMINAL)
@@ -197,9 +192,7 @@ void check_mappings(struct inspection *inspection)
 {
     bool shared_ipc = !(inspection->own_kinds & (1U << NAMESPACE_IPC));
 
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
         for (size_t j = 0; j < inspected->mappings.count; j++) {
             const struct mapping *mapping = &inspected->mappings.mappings[j];
 

@@ -98,9 +98,7 @@ static bool has_earlier_owner(const struct inspection *inspection, const struct 
                               int epoll)
 {
     for (const struct inspected *other = inspection->processes; other < last; other++) {
-        for (size_t i = 0; i < other->descriptors.count; i++) {
-            const struct descriptor *descriptor = &other->descriptors.descriptors[i];
-
+        FOR_EACH_DESCRIPTOR (descriptor, other) {
             if (descriptor->kind == DESCRIPTOR_EPOLL &&
                 syscall(SYS_kcmp, other->process->pid, last->process->pid, KCMP_FILE,
                         descriptor->fd, epoll) == 0)
@@ -167,9 +165,7 @@ static void check_epoll(struct inspection *inspection, const struct inspected *i
 
 void check_epolls(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
         for (size_t j = 0; j < inspected->descriptors.count; j++) {
             if (inspected->descriptors.descriptors[j].kind == DESCRIPTOR_EPOLL)
                 check_epoll(inspection, inspected, inspected->descriptors.descriptors[j].fd);

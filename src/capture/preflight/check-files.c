@@ -380,9 +380,7 @@ static void check_mapped_files(struct inspection *inspection, const struct inspe
 
 void check_files(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
         for (size_t j = 0; j < inspected->descriptors.count; j++) {
             if (is_opened_by_path(inspected->descriptors.descriptors[j].kind))
                 check_descriptor_file(inspection, inspected,

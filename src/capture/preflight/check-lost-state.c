@@ -82,20 +82,9 @@ static void check_sharing(struct inspection *inspection, int type, const char *c
 
 static void check_eventfd(struct inspection *inspection, const struct inspected *inspected, int fd)
 {
-    CLEANUP(free_ptr) char *info = NULL;
-    char path[32], *cursor, *line;
-
-    (void)snprintf(path, sizeof path, "fdinfo/%d", fd);
-    if (file_read(inspected->directory, path, 1 << 20, &info, NULL) < 0)
-        return;
-    cursor = info;
-    while ((line = parse_line(&cursor))) {
-        const char *value = parse_value(line, "eventfd-semaphore");
-
-        if (value && parse_leading_number(value) == 1)
-            finding_add(inspection, "eventfd-semaphore", PREFLIGHT_REFUSE, inspected->process, NULL,
-                        "descriptor %d is an eventfd in semaphore mode", fd);
-    }
+    if (inspected_fdinfo(inspected, fd, "eventfd-semaphore") == 1)
+        finding_add(inspection, "eventfd-semaphore", PREFLIGHT_REFUSE, inspected->process, NULL,
+                    "descriptor %d is an eventfd in semaphore mode", fd);
 }
 
 /* ---- state that only a copy of the descriptor shows; nothing is read from it ---- */
@@ -263,11 +252,9 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
 
 static bool has_locked_descriptor(const struct inspection *inspection, uint64_t inode)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct descriptor_table *table = &inspection->processes[i].descriptors;
-
-        for (size_t j = 0; j < table->count; j++) {
-            if (table->descriptors[j].locked && table->descriptors[j].inode == inode)
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected) {
+            if (descriptor->locked && descriptor->inode == inode)
                 return true;
         }
     }
@@ -277,9 +264,7 @@ static bool has_locked_descriptor(const struct inspection *inspection, uint64_t 
 /* A JVM locks its statistics like this, and only protects them from other JVMs with its id. */
 static void check_lock_of_mapping(struct inspection *inspection, dev_t device, uint64_t inode)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
         for (size_t j = 0; j < inspected->mappings.count; j++) {
             const struct mapping *mapping = &inspected->mappings.mappings[j];
 
@@ -371,11 +356,9 @@ static void check_personality(struct inspection *inspection)
 
 void check_lost_state(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
-        for (size_t j = 0; j < inspected->descriptors.count; j++)
-            check_descriptor(inspection, inspected, &inspected->descriptors.descriptors[j]);
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected)
+            check_descriptor(inspection, inspected, descriptor);
         check_thread_timers(inspection, inspected);
     }
     check_locks_of_mappings(inspection);

@@ -7,10 +7,8 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
-#include "basic/file.h"
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
-#include "proc/parse.h"
 #include "proc/terminals.h"
 
 #define TERMINALS_MAX 65536
@@ -30,22 +28,12 @@ static int compare_pipes(const void *a, const void *b)
     return (left->inode > right->inode) - (left->inode < right->inode);
 }
 
-static size_t count_kind(const struct inspection *inspection, enum descriptor_kind kind)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < inspection->count; i++) {
-        for (size_t j = 0; j < inspection->processes[i].descriptors.count; j++)
-            count += inspection->processes[i].descriptors.descriptors[j].kind == kind;
-    }
-    return count;
-}
-
 /* Returns every pipe of the tree once, with the ends that the tree has open. The caller frees
  * it. */
 static struct pipe_use *collect_pipes(const struct inspection *inspection, size_t *ret_count)
 {
-    struct pipe_use *pipes = allocate(count_kind(inspection, DESCRIPTOR_PIPE) * sizeof *pipes);
+    struct pipe_use *pipes =
+        allocate(inspection_count(inspection, DESCRIPTOR_PIPE) * sizeof *pipes);
     size_t count = 0, kept = 0;
 
     for (size_t i = 0; i < inspection->count; i++) {
@@ -105,40 +93,17 @@ static void check_pipes(struct inspection *inspection)
     }
 }
 
-/* Returns the number of the terminal that a master controls, from its fdinfo ("tty-index"), or -1
- * if it isn't a master. */
-static long master_number(const struct inspected *inspected, int fd)
-{
-    CLEANUP(free_ptr) char *info = NULL;
-    char path[32], *cursor, *line;
-
-    (void)snprintf(path, sizeof path, "fdinfo/%d", fd);
-    if (file_read(inspected->directory, path, 1 << 20, &info, NULL) < 0)
-        return -1;
-    cursor = info;
-    while ((line = parse_line(&cursor))) {
-        const char *value = parse_value(line, "tty-index");
-
-        if (value)
-            return (long)(parse_leading_number(value) % TERMINALS_MAX);
-    }
-    return -1;
-}
-
-/* Marks the terminals in `known` whose masters the tree has open. */
+/* Marks the terminals in `known` whose masters the tree has open. Only a master has an index. */
 static void find_masters(const struct inspection *inspection, bool *known)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
-        for (size_t j = 0; j < inspected->descriptors.count; j++) {
-            const struct descriptor *descriptor = &inspected->descriptors.descriptors[j];
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected) {
             long number = descriptor->kind == DESCRIPTOR_TERMINAL
-                              ? master_number(inspected, descriptor->fd)
+                              ? inspected_fdinfo(inspected, descriptor->fd, "tty-index")
                               : -1;
 
             if (number >= 0)
-                known[number] = true;
+                known[number % TERMINALS_MAX] = true;
         }
     }
 }
@@ -155,9 +120,7 @@ static bool has_session_leader(const struct inspection *inspection, const struct
 /* Returns a descriptor of /dev/tty, of a console or of a serial line, or NULL. */
 static const struct descriptor *find_other_terminal(const struct inspected *inspected)
 {
-    for (size_t i = 0; i < inspected->descriptors.count; i++) {
-        const struct descriptor *descriptor = &inspected->descriptors.descriptors[i];
-
+    FOR_EACH_DESCRIPTOR (descriptor, inspected) {
         if (descriptor->kind == DESCRIPTOR_TERMINAL &&
             pseudo_terminal_number(descriptor->device_number) < 0 &&
             descriptor->device_number != makedev(TTYAUX_MAJOR, 2)) /* /dev/ptmx */
@@ -207,12 +170,8 @@ static void check_terminals(struct inspection *inspection)
     find_masters(inspection, known);
     for (size_t i = 0; i < inspection->count; i++)
         check_job(inspection, &inspection->processes[i], known);
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
-
-        for (size_t j = 0; j < inspected->descriptors.count; j++) {
-            const struct descriptor *descriptor = &inspected->descriptors.descriptors[j];
-
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected) {
             if (descriptor->kind == DESCRIPTOR_TERMINAL && !descriptor->deleted)
                 check_terminal(inspection, inspected, descriptor, known);
         }

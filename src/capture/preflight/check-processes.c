@@ -333,8 +333,7 @@ static void check_thread(struct inspection *inspection, const struct inspected *
 
 void check_threads(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
+    FOR_EACH_PROCESS (inspected, inspection) {
         CLEANUP(free_ptr) pid_t *threads = NULL;
         size_t count = 0;
 

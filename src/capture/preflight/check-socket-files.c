@@ -10,6 +10,7 @@
 #include "basic/text.h"
 #include "capture/preflight/inspection.h"
 #include "proc/socket-file.h"
+#include "state/enter.h"
 
 static bool is_reached_by_path(const struct socket_entry *entry)
 {
@@ -68,11 +69,8 @@ static void check_socket_file(struct inspection *inspection, const struct inspec
 
 void check_socket_files(struct inspection *inspection)
 {
-    CLEANUP(free_ptr)
-    char *path = inspection->request->entered & 1U << NAMESPACE_MOUNT
-                     ? text_format("/proc/%d/root", (int)inspection->request->root)
-                     : text_copy("/");
-    CLEANUP(close_fd) int root = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const bool entered = inspection->request->entered & 1U << NAMESPACE_MOUNT;
+    CLEANUP(close_fd) int root = open_root_of(entered ? inspection->request->root : 0);
     struct socket_search search = {.root = root};
 
     for (size_t i = 0; root >= 0 && i < inspection->socket_count; i++) {

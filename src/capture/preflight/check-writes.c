@@ -17,9 +17,7 @@
 
 static bool is_stream_descriptor(const struct inspected *inspected, uint64_t fd)
 {
-    for (size_t i = 0; i < inspected->descriptors.count; i++) {
-        const struct descriptor *descriptor = &inspected->descriptors.descriptors[i];
-
+    FOR_EACH_DESCRIPTOR (descriptor, inspected) {
         if ((uint64_t)descriptor->fd == fd)
             return descriptor->kind == DESCRIPTOR_PIPE || descriptor->kind == DESCRIPTOR_FIFO ||
                    descriptor->kind == DESCRIPTOR_TERMINAL || strstr(descriptor->protocol, "TCP") ||
@@ -53,8 +51,7 @@ static void check_waiting_write(struct inspection *inspection, const struct insp
 
 void check_writes(struct inspection *inspection)
 {
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct inspected *inspected = &inspection->processes[i];
+    FOR_EACH_PROCESS (inspected, inspection) {
         CLEANUP(free_ptr) pid_t *threads = NULL;
         size_t count = 0;
 

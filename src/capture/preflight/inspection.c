@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "basic/cleanup.h"
+#include "basic/file.h"
 #include "basic/text.h"
+#include "proc/parse.h"
 
 static void inspected_done(struct inspected *inspected)
 {
@@ -146,22 +148,37 @@ static int compare_inodes(const void *a, const void *b)
     return (left->descriptor > right->descriptor) - (left->descriptor < right->descriptor);
 }
 
-static size_t count_sockets(const struct inspection *inspection)
+size_t inspection_count(const struct inspection *inspection, enum descriptor_kind kind)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < inspection->count; i++) {
-        const struct descriptor_table *table = &inspection->processes[i].descriptors;
-
-        for (size_t j = 0; j < table->count; j++)
-            count += table->descriptors[j].kind == DESCRIPTOR_SOCKET;
+    FOR_EACH_PROCESS (inspected, inspection) {
+        FOR_EACH_DESCRIPTOR (descriptor, inspected)
+            count += descriptor->kind == kind;
     }
     return count;
 }
 
+long inspected_fdinfo(const struct inspected *inspected, int fd, const char *key)
+{
+    CLEANUP(free_ptr) char *path = text_format("fdinfo/%d", fd), *info = NULL;
+    char *line;
+
+    if (file_read(inspected->directory, path, 1 << 20, &info, NULL) < 0)
+        return -1;
+    for (char *cursor = info; (line = parse_line(&cursor));) {
+        const char *value = parse_value(line, key);
+
+        if (value)
+            return (long)parse_leading_number(value);
+    }
+    return -1;
+}
+
 static void collect_sockets(struct inspection *inspection)
 {
-    struct inspected_inode *inodes = allocate(count_sockets(inspection) * sizeof *inodes);
+    struct inspected_inode *inodes =
+        allocate(inspection_count(inspection, DESCRIPTOR_SOCKET) * sizeof *inodes);
     size_t count = 0, kept = 0;
 
     for (size_t i = 0; i < inspection->count; i++) {

@@ -52,10 +52,25 @@ struct inspection {
     json_t *deleted_directories; /* directories of deleted files that were checked */
 };
 
+/* Loops that declare `one` as a pointer to each process, and to each descriptor of a process. */
+#define FOR_EACH_PROCESS(one, inspection)                       \
+    for (const struct inspected *one = (inspection)->processes; \
+         one != (inspection)->processes + (inspection)->count; one++)
+#define FOR_EACH_DESCRIPTOR(one, inspected)                                                     \
+    for (const struct descriptor *one = (inspected)->descriptors.descriptors;                   \
+         (size_t)(one - (inspected)->descriptors.descriptors) < (inspected)->descriptors.count; \
+         one++)
+
 /* Reads the tree. The caller frees `ret` with inspection_done(), also after a failure. */
 int inspection_read(const struct preflight_request *request, struct inspection *ret,
                     struct error *error);
 void inspection_done(struct inspection *inspection);
+
+/* Counts the descriptors of a kind in all processes. */
+size_t inspection_count(const struct inspection *inspection, enum descriptor_kind kind);
+
+/* Returns a number from the fdinfo of a descriptor, or -1. */
+long inspected_fdinfo(const struct inspected *inspected, int fd, const char *key);
 
 /* Finds a socket that the tree has open, or returns NULL. */
 const struct inspected_inode *inspection_socket(const struct inspection *inspection,

@@ -78,8 +78,7 @@ static void add_mapped_files(const struct inspected *inspected, struct unnamed_f
 
 static void add_open_files(const struct inspected *inspected, struct unnamed_files *files)
 {
-    for (size_t i = 0; i < inspected->descriptors.count; i++) {
-        const struct descriptor *descriptor = &inspected->descriptors.descriptors[i];
+    FOR_EACH_DESCRIPTOR (descriptor, inspected) {
         bool memory = descriptor->kind == DESCRIPTOR_MEMFD;
 
         if (memory || (descriptor->kind == DESCRIPTOR_FILE && descriptor->links == 0))

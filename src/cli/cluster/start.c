@@ -98,7 +98,6 @@ static int find_agent_image(const struct invocation *invocation, const char *nam
 static int choose_injection(const struct invocation *invocation, const char *namespace,
                             enum pod_start *ret_start, char **ret_image, struct error *error)
 {
-    CLEANUP(free_ptr) char *note = NULL;
     struct error failure = ERROR_INIT;
     int r = 0;
 
@@ -113,11 +112,11 @@ static int choose_injection(const struct invocation *invocation, const char *nam
         error_move(error, &failure);
         return error_wrap(error, r, "Can't find the image of the agent; use --agent-image");
     }
-    note = text_format("These pods will NOT start cold if their restore fails, because the image "
-                       "of the agent is not known (%s). Name it with --agent-image, or accept "
-                       "this with --start asleep",
-                       failure.message);
-    reporter_note(invocation->reporter, note);
+    reporter_notef(invocation->reporter,
+                   "These pods will NOT start cold if their restore fails, because the image "
+                   "of the agent is not known (%s). Name it with --agent-image, or accept "
+                   "this with --start asleep",
+                   failure.message);
     error_done(&failure);
     *ret_start = POD_START_ASLEEP;
     return 0;

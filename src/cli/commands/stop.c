@@ -48,17 +48,16 @@ static void report_later_changes(const struct invocation *invocation,
         return;
     for (size_t i = 0; !entry && i < 2 && ids[i]; i++) {
         CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
-        CLEANUP(free_ptr) char *note = NULL;
 
         if (store_list(store, ids[i], &list, NULL) < 0)
             continue;
         entry = find_snapshot(&list, workload);
         if (!entry)
             continue;
-        note = text_format("The snapshot %s@%s of %s does not contain what '%s' did afterwards "
-                           "[later-changes]",
-                           entry->id, entry->version, entry->created, workload->name);
-        reporter_note(invocation->reporter, note);
+        reporter_notef(invocation->reporter,
+                       "The snapshot %s@%s of %s does not contain what '%s' did afterwards "
+                       "[later-changes]",
+                       entry->id, entry->version, entry->created, workload->name);
     }
 }
 

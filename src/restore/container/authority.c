@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
-#include "basic/file.h"
 #include "basic/text.h"
 #include "criu/images/check-files.h"
 #include "criu/images/check-namespaces.h"

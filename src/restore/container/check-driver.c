@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 
 #include "basic/cleanup.h"
-#include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/name-list.h"
 #include "basic/text.h"

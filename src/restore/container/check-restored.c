@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "basic/cleanup.h"
-#include "basic/text.h"
 #include "proc/namespaces.h"
 #include "proc/restricted-files.h"
 #include "proc/terminals.h"

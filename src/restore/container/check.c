@@ -68,11 +68,8 @@ static int check_mounts(const struct container_restore *restore, struct error *e
                    !strstr(point, "/run/secrets")) {
             append_point(&unused, point);
         } else {
-            CLEANUP(free_ptr)
-            char *note =
-                text_format("The target has no mount on %s, but the source had one", point);
-
-            reporter_note(restore->common.options->reporter, note);
+            reporter_notef(restore->common.options->reporter,
+                           "The target has no mount on %s, but the source had one", point);
         }
     }
     if (used.length)

@@ -44,14 +44,12 @@ static int open_archive(const struct container_restore *restore, const char *nam
 static void report_skipped_files(const struct container_restore *restore, const char *mount_point,
                                  const struct rootfs_summary *summary)
 {
-    CLEANUP(free_ptr) char *note = NULL;
-
     if (summary->skipped == 0)
         return;
-    note = text_format("changes of files that the target's user may not make were left out: %llu, "
-                       "such as %s%s [rootfs-skipped]",
-                       (unsigned long long)summary->skipped, mount_point, summary->first_skipped);
-    reporter_note(restore->common.options->reporter, note);
+    reporter_notef(restore->common.options->reporter,
+                   "changes of files that the target's user may not make were left out: %llu, "
+                   "such as %s%s [rootfs-skipped]",
+                   (unsigned long long)summary->skipped, mount_point, summary->first_skipped);
 }
 
 int target_apply_rootfs(const struct container_restore *restore, struct error *error)

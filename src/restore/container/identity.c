@@ -22,7 +22,6 @@
 #include "basic/file.h"
 #include "basic/json-build.h"
 #include "basic/mount.h"
-#include "basic/text.h"
 #include "container/query-inside.h"
 #include "container/restored.h"
 #include "restore/container/target.h"
@@ -31,9 +30,7 @@
 static json_t *describe_identity(const struct container_restore *restore)
 {
     CLEANUP(free_ptr) char *host = NULL;
-    CLEANUP(free_ptr)
-    char *snapshot = text_format("%s@%s", snapshot_id(restore->common.snapshot),
-                                 snapshot_version(restore->common.snapshot));
+    const char *snapshot = restore->common.reference;
     uint64_t random[2] = {0};
     char generation[33], now[32];
     time_t seconds = time(NULL);

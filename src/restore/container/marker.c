@@ -19,6 +19,7 @@
 #include "protocol/vocabulary.h"
 #include "restore/container/target.h"
 #include "rootfs/impersonation.h"
+#include "state/enter.h"
 
 static const char content[] = "restored";
 
@@ -108,8 +109,7 @@ static int become_marker_user(const struct container_restore *restore,
 /* Only uses the rights of the target's user, who chooses the path and any symbolic links in it. */
 int target_write_marker(struct container_restore *restore, const char *path, struct error *error)
 {
-    CLEANUP(free_ptr) char *path_of_root = text_format("/proc/%d/root", (int)restore->helper.pid);
-    CLEANUP(close_fd) int root = open(path_of_root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(close_fd) int root = open_root_of(restore->helper.pid);
     CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
     int r;
 
@@ -125,7 +125,7 @@ void target_check_marker(const struct container_restore *restore, pid_t pid)
 {
     const char *written = restore->request->marker, *expected;
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/environ", (int)pid);
-    CLEANUP(free_ptr) char *environment = NULL, *note = NULL;
+    CLEANUP(free_ptr) char *environment = NULL;
     size_t length = 0;
 
     if (!written || file_read(AT_FDCWD, path, ENVIRONMENT_MAXIMUM, &environment, &length) < 0)
@@ -139,11 +139,11 @@ void target_check_marker(const struct container_restore *restore, pid_t pid)
      * complete. */
     if (!expected || text_equal(expected, written))
         return;
-    note = text_format("the restored program looks for the marker %s, but this restore writes %s; "
-                       "set " VARIABLE_MARKER " to the same path for source and target "
-                       "[marker-differs]",
-                       expected, written);
-    reporter_note(restore->common.options->reporter, note);
+    reporter_notef(restore->common.options->reporter,
+                   "the restored program looks for the marker %s, but this restore writes %s; "
+                   "set " VARIABLE_MARKER " to the same path for source and target "
+                   "[marker-differs]",
+                   expected, written);
 }
 
 static void marker_done(struct target_marker *marker)

@@ -20,15 +20,12 @@
 #include "basic/text.h"
 #include "bulk/bulk.h"
 #include "container/own.h"
-#include "criu/images/images.h"
 #include "criu/images/volumes.h"
 #include "proc/namespaces.h"
 #include "proc/process.h"
 #include "protocol/nsrestore.h"
 #include "protocol/vocabulary.h"
 #include "restore/container/target.h"
-#include "restore/files.h"
-#include "rootfs/ids.h"
 
 static bool is_known_to_differ(const char *had, const char *target)
 {
@@ -368,15 +365,13 @@ static int copy_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
 static int follow_volumes(const struct container_restore *restore, struct error *error)
 {
     CLEANUP(free_ptr) char *lost = NULL;
-    CLEANUP(free_ptr) char *note = NULL;
     int r = criu_images_follow_volumes(restore->common.images, restore->target.root, &lost, error);
 
-    if (r == 0 && lost) {
-        note = text_format("The target lacks files that the processes watch, and they won't notice "
-                           "changes of them: %s",
-                           lost);
-        reporter_note(restore->common.options->reporter, note);
-    }
+    if (r == 0 && lost)
+        reporter_notef(restore->common.options->reporter,
+                       "The target lacks files that the processes watch, and they won't notice "
+                       "changes of them: %s",
+                       lost);
     return r;
 }
 
@@ -504,16 +499,15 @@ static void undo_container(struct restore *common)
 {
     struct container_restore *restore = (struct container_restore *)common;
     CLEANUP(error_done) struct error problem = ERROR_INIT;
-    CLEANUP(free_ptr) char *note = NULL;
 
     target_helper_undo(&restore->helper);
     if (restore->first > 0 && container_is_first(restore->first))
         (void)kill(restore->first, SIGKILL);
     if (target_guard_finish(restore, false, &problem) == 0)
         return;
-    note = text_format("files of the snapshot remain in the target: %s [target-dirty]",
-                       problem.message);
-    reporter_note(restore->common.options->reporter, note);
+    reporter_notef(restore->common.options->reporter,
+                   "files of the snapshot remain in the target: %s [target-dirty]",
+                   problem.message);
 }
 
 static const struct restore_target_ops container_ops = {
@@ -593,7 +587,6 @@ int container_restore_run(const struct container_restore_request *request,
     CLEANUP(container_restore_done)
     struct container_restore restore = container_restore_new(&container_ops, request);
     int r = restore_perform(&restore.common, error);
-    const struct snapshot *snapshot = restore.common.snapshot;
     pid_t inner = 0;
 
     if (r < 0)
@@ -602,7 +595,7 @@ int container_restore_run(const struct container_restore_request *request,
     *ret_result = (struct container_restore_result){
         .pid = restore.first,
         .inner_pid = inner,
-        .reference = text_format("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot)),
+        .reference = text_copy(restore.common.reference),
         .helper = target_helper_finish(&restore.helper),
         .seconds = phases_seconds(&restore.common.phases),
         .phases = json_incref(restore.common.phases.list),

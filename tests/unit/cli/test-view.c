@@ -54,7 +54,7 @@ static void fields(void **state)
     assert_string_equal(view_text(NULL, "a", "-"), "-");
     assert_int_equal(view_number(object, "a.n"), 0);
     assert_true(view_real(object, "a.f") > 1.4);
-    assert_null(view_array(object, "a"));
+    assert_int_equal(json_array_size(view_value(object, "a")), 0);
     text = view_command(view_value(object, "list"));
     assert_string_equal(text, "x ? y z");
     free(text);
