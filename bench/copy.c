@@ -14,7 +14,7 @@
 #include "copy/file.h"
 #include "snapshot/seal.h"
 
-enum { FILES_MAXIMUM = 1024 };
+enum { FILES_MAXIMUM = 256 };
 
 static size_t list_files(int directory, const char **ret_paths)
 {
@@ -32,9 +32,14 @@ static size_t list_files(int directory, const char **ret_paths)
 static int copy_files(int from, int to, unsigned threads, struct error *error)
 {
     const char *paths[FILES_MAXIMUM];
+    int sources[FILES_MAXIMUM], targets[FILES_MAXIMUM];
     size_t count = list_files(from, paths);
 
-    return copy_beneath(from, to, paths, count, threads, NULL, error);
+    for (size_t i = 0; i < count; i++) {
+        sources[i] = openat(from, paths[i], O_RDONLY | O_CLOEXEC);
+        targets[i] = openat(to, paths[i], O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    }
+    return copy_descriptors(sources, targets, count, threads, NULL, error);
 }
 
 static int checksum_files(int directory, unsigned threads, struct error *error)

@@ -222,27 +222,6 @@ static int prepare_target(int fd, uint64_t size, struct error *error)
                      (unsigned long long)size);
 }
 
-static int prepare_path(int from, int to, const char *path, uint64_t *ret_size, struct error *error)
-{
-    /* It may not be a regular file. Opening it must neither wait for the other end of a FIFO nor
-     * make a terminal the controlling one. */
-    CLEANUP(close_fd)
-    int source = file_open_beneath(from, path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
-    CLEANUP(close_fd) int target = -1;
-    int r;
-
-    if (source < 0)
-        return error_set(error, "copy-read", source, "Can't open '%s'", path);
-    r = regular_size(source, ret_size, error);
-    if (r < 0)
-        return r;
-    target = file_open_beneath(to, path, O_WRONLY | O_CREAT | O_EXCL, 0600);
-    if (target < 0)
-        return error_set(error, copy_write_code(target, "copy-write"), target, "Can't create '%s'",
-                         path);
-    return prepare_target(target, *ret_size, error);
-}
-
 static int copy_prepared(struct file_copy *copy, const struct progress *progress,
                          struct error *error)
 {
@@ -251,27 +230,6 @@ static int copy_prepared(struct file_copy *copy, const struct progress *progress
         return run_copy(copy, progress, error);
     /* This process has to stay without other threads (basic/leaf.h). */
     return helper_run(run_copy, copy, progress, error);
-}
-
-int copy_beneath(int from, int to, const char *const *paths, size_t count, unsigned threads,
-                 const struct progress *progress, struct error *error)
-{
-    CLEANUP(free_ptr) uint64_t *sizes = calloc(count ? count : 1, sizeof *sizes);
-    struct file_copy copy = {.from = {.directory = from, .paths = paths},
-                             .to = {.directory = to, .paths = paths},
-                             .sizes = sizes,
-                             .count = count,
-                             .threads = threads};
-
-    if (!sizes)
-        return error_set(error, "out-of-memory", ENOMEM, "Too many files to copy");
-    for (size_t i = 0; i < count; i++) {
-        int r = prepare_path(from, to, paths[i], &sizes[i], error);
-
-        if (r < 0)
-            return r;
-    }
-    return copy_prepared(&copy, progress, error);
 }
 
 int copy_descriptors(const int *from, const int *to, size_t count, unsigned threads,

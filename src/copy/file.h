@@ -28,17 +28,9 @@ struct copy_endpoint copy_sink_files(struct copy_files *files);
 /* Writes all bytes at an offset. Returns 0 or a negative errno. */
 int file_write_at(int fd, const void *data, size_t length, uint64_t offset);
 
-/*
- * Copies the regular files `paths` from one directory to another. Creates the files with mode 0600,
- * and with holes where the data is zero. The files must not exist there, but their directories
- * must. Runs `threads` (0: one for each processor) in a leaf process. Does not call fsync(2).
- * "disk-full", "copy-read", "copy-write"; after an error the caller removes the files created so
- * far.
- */
-int copy_beneath(int from, int to, const char *const *paths, size_t count, unsigned threads,
-                 const struct progress *progress, struct error *error);
-
-/* The same for open files: copies `from[i]` to the empty file `to[i]`. */
+/* Copies the regular file `from[i]` to the empty file `to[i]`, with holes where the data is zero.
+ * Runs `threads` (0: one for each processor) in a leaf process. Does not call fsync(2).
+ * "disk-full", "copy-read", "copy-write". */
 int copy_descriptors(const int *from, const int *to, size_t count, unsigned threads,
                      const struct progress *progress, struct error *error);
 

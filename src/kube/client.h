@@ -43,7 +43,6 @@
 
 #define KUBE_MERGE_PATCH "application/merge-patch+json"
 #define KUBE_STRATEGIC_PATCH "application/strategic-merge-patch+json"
-#define KUBE_APPLY_PATCH "application/apply-patch+yaml" /* JSON is YAML */
 
 struct kube_client;
 struct kube_handle; /* a pending request */

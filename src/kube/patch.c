@@ -52,23 +52,6 @@ void kube_patch(struct kube_client *client, const struct kube_reference *referen
     json_decref(whole);
 }
 
-void kube_apply(struct kube_client *client, const struct kube_reference *reference,
-                const json_t *object, const char *manager, bool force,
-                kube_answer_function *function, void *context, struct kube_handle **ret)
-{
-    CLEANUP(free_ptr) char *path = reference_path(reference);
-    CLEANUP(free_ptr) char *encoded = kube_encode(manager);
-    CLEANUP(free_ptr)
-    char *query = text_format("fieldManager=%s&force=%s", encoded, force ? "true" : "false");
-    const struct kube_request request = {.method = "PATCH",
-                                         .path = path,
-                                         .query = query,
-                                         .content_type = KUBE_APPLY_PATCH,
-                                         .body = object};
-
-    kube_send(client, &request, function, context, ret);
-}
-
 static bool set_condition_text(json_t *object, const char *name, const char *value)
 {
     if (text_equal(kube_text(object, name), value))

@@ -31,12 +31,6 @@ void kube_patch(struct kube_client *client, const struct kube_reference *referen
 void kube_patch_label(json_t **patch, const char *key, const char *value);
 void kube_patch_annotation(json_t **patch, const char *key, const char *value);
 
-/* Server-side apply. `object`: apiVersion, kind, and the fields that `manager` manages. `force`:
- * takes over fields from other managers. */
-void kube_apply(struct kube_client *client, const struct kube_reference *reference,
-                const json_t *object, const char *manager, bool force,
-                kube_answer_function *function, void *context, struct kube_handle **ret);
-
 /* Adds or replaces the entry of this type in status.conditions. Sets lastTransitionTime to
  * `now_usec` (since 1970) only if the status changes. Returns whether anything except that time has
  * changed. */

@@ -130,15 +130,18 @@ static int test_begin(const char *root)
 
 static int test_copy(const char *root)
 {
-    static const char *const paths[] = {"big"};
     CLEANUP(close_fd) int to = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     char *other = fixture_root();
     CLEANUP(close_fd) int from = open(other, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(close_fd)
+    int source = -1,
+        target = openat(to, "big", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     struct error error = ERROR_INIT;
     int r;
 
     fixture_file(from, "big", 20 * 1024 * 1024, 1);
-    r = copy_beneath(from, to, paths, 1, 2, NULL, &error);
+    source = openat(from, "big", O_RDONLY | O_CLOEXEC);
+    r = copy_descriptors(&source, &target, 1, 2, NULL, &error);
     if (r >= 0 || !error_is(&error, "disk-full"))
         return complain("copy", r >= 0 ? "fits" : error.message);
     error_done(&error);

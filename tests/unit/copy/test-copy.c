@@ -329,9 +329,10 @@ static void make_sparse(int directory, const char *path, off_t length)
     assert_int_equal(pwrite(fd, data, sizeof data, length / 2), sizeof data);
 }
 
-static void test_copy_beneath(void **state)
+static void test_copy_of_several_files(void **state)
 {
     static const char *const paths[] = {"a", "empty", "d/b", "sparse"};
+    int sources[4], targets[4];
     char *root = fixture_root();
     CLEANUP(close_fd) int from = open_directory(root, "from");
     CLEANUP(close_fd) int to = open_directory(root, "to");
@@ -344,35 +345,19 @@ static void test_copy_beneath(void **state)
     fixture_file(from, "empty", 0, 2);
     fixture_file(from, "d/b", 65536, 3);
     make_sparse(from, "sparse", 200 * 1024 * 1024);
-    assert_int_equal(copy_beneath(from, to, paths, 4, 3, NULL, NULL), 0);
-    for (size_t i = 0; i < 4; i++)
+    for (size_t i = 0; i < 4; i++) {
+        sources[i] = openat(from, paths[i], O_RDONLY | O_CLOEXEC);
+        targets[i] = openat(to, paths[i], O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    }
+    assert_int_equal(copy_descriptors(sources, targets, 4, 3, NULL, NULL), 0);
+    for (size_t i = 0; i < 4; i++) {
+        close_fd(&sources[i]);
+        close_fd(&targets[i]);
         check_equal_files(from, to, paths[i]);
+    }
     assert_int_equal(fstatat(to, "sparse", &st, 0), 0);
     assert_true(st.st_blocks * 512 < 1024 * 1024);
     assert_int_equal(st.st_mode & 07777, 0600);
-    fixture_root_remove(root);
-}
-
-static void test_copy_beneath_refuses(void **state)
-{
-    static const char *const existing[] = {"a"}, *const absent[] = {"b"},
-                             *const outside[] = {"../x"}, *const link[] = {"l"};
-    char *root = fixture_root();
-    CLEANUP(close_fd) int from = open_directory(root, "from");
-    CLEANUP(close_fd) int to = open_directory(root, "to");
-    struct error error = ERROR_INIT;
-
-    (void)state;
-    fixture_file(from, "a", 10, 1);
-    fixture_file(to, "a", 20, 1);
-    assert_int_equal(symlinkat("a", from, "l"), 0);
-    assert_int_equal(copy_beneath(from, to, existing, 1, 1, NULL, &error), -EEXIST);
-    assert_true(error_is(&error, "copy-write"));
-    assert_int_equal(copy_beneath(from, to, absent, 1, 1, NULL, &error), -ENOENT);
-    assert_true(error_is(&error, "copy-read"));
-    assert_true(copy_beneath(from, to, outside, 1, 1, NULL, NULL) < 0);
-    assert_true(copy_beneath(from, to, link, 1, 1, NULL, NULL) < 0);
-    error_done(&error);
     fixture_root_remove(root);
 }
 
@@ -552,8 +537,7 @@ int main(void)
         cmocka_unit_test(test_engine_finds_zeros),
         cmocka_unit_test(test_is_zero),
         cmocka_unit_test(test_threads),
-        cmocka_unit_test(test_copy_beneath),
-        cmocka_unit_test(test_copy_beneath_refuses),
+        cmocka_unit_test(test_copy_of_several_files),
         cmocka_unit_test(test_copy_descriptors),
         cmocka_unit_test(test_digest_rule),
         cmocka_unit_test(test_digest_of_holes),
