@@ -3,15 +3,18 @@
 """Two builds of snapshotctl on the same workload, in turn, phase by phase.
 
   bench/builds.py --before BUILD --after BUILD [--rounds 5] [--place DIR] [--megabytes 512]
-                  [--ready TEXT] [-- COMMAND...]
+                  [--container | --stand-in] [--ready TEXT] [-- COMMAND...]
 
 Prints the median of each phase in milliseconds and after / before: 1.05 is 5 % slower. Each round
 is a checkpoint with --leave-running, one that ends the workload, and a restore. COMMAND (default: a
 process with that much memory) prints TEXT (default: ready) when it may be saved. The default one also
 measures the pause that --leave-running means for it. As root; the first round is not counted.
+--container: the default workload in containers of containerd. --stand-in: that much device memory on
+the stand-in driver of the second build.
 """
 import argparse
 import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -21,6 +24,9 @@ import subprocess
 import sys
 import tempfile
 import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests/container"))
+import bed  # noqa: E402
 
 WORKLOAD = """
 import os, sys, time
@@ -77,8 +83,8 @@ class Build:
         for phase in answer["phases"]:
             self.times[title, phase["name"]].append(phase["seconds"])
 
-    def round(self, command, ready, counted):
-        _, started = self.call("run", "--detach", "--name", "bench", "--", *command)
+    def round(self, options, command, ready, counted):
+        _, started = self.call("run", "--detach", "--name", "bench", *options, "--", *command)
         log = pathlib.Path(started["log"]) if "log" in started else \
             self.root / ".workloads/bench/log"
         end = time.monotonic() + 300
@@ -98,6 +104,27 @@ class Build:
             for title, (wall, answer) in answers:
                 self.note(title, wall, answer)
 
+    def round_in_containers(self, containerd, command, ready, number):
+        source = containerd.run("python", f"{self.name}-source-{number}", command)
+        target = containerd.run("python", f"{self.name}-target-{number}", ["sleep", "1000000"])
+        source.wait_text(ready)
+        checkpoint = ["checkpoint", "--pid", str(source.pid), "--id", "bench"]
+        answers = [("checkpoint --leave-running", self.call(*checkpoint, "--leave-running")),
+                   ("checkpoint", self.call(*checkpoint)),
+                   ("restore", self.call("restore", "bench", "--container-pid", str(target.pid)))]
+        source.delete()
+        target.delete()
+        self.call("delete", "bench", "--all-versions")
+        for title, (wall, answer) in answers if number > 0 else []:
+            self.note(title, wall, answer)
+
+
+def stand_in_command(options, place):
+    tests = pathlib.Path(options.after).resolve() / "tests"
+    (place / "machine").touch()
+    os.environ.update(LD_LIBRARY_PATH=str(tests / "lib/fake-cuda"), FAKE_CUDA_CONFIG=str(place / "machine"))
+    return [tests / "cuda/cuda-direct-workload", "--memory", f"{options.megabytes}M"]
+
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
@@ -108,17 +135,27 @@ def main():
     parser.add_argument("--place", default="/dev/shm")
     parser.add_argument("--megabytes", type=int, default=512)
     parser.add_argument("--ready", default="ready")
+    kind = parser.add_mutually_exclusive_group()
+    kind.add_argument("--container", action="store_true")
+    kind.add_argument("--stand-in", action="store_true")
     parser.add_argument("command", nargs="*")
     options = parser.parse_args()
     place = pathlib.Path(tempfile.mkdtemp(prefix="stasis-builds-", dir=options.place))
-    command = options.command or [sys.executable, "-c", WORKLOAD, str(options.megabytes)]
-    try:
+    python = "python3" if options.container else sys.executable
+    command = options.command or [python, "-c", WORKLOAD, str(options.megabytes)]
+    with contextlib.ExitStack() as stack:
+        stack.callback(shutil.rmtree, place, ignore_errors=True)
+        if options.stand_in:
+            command = stand_in_command(options, place)
+        containerd = stack.enter_context(bed.Bed()).containerd("1.6", "runc") if options.container else None
         builds = [Build("before", options.before, place), Build("after", options.after, place)]
         for number in range(options.rounds + 1):
             for build in builds if number % 2 else reversed(builds):
-                build.round(command, options.ready, counted=number > 0)
-    finally:
-        shutil.rmtree(place, ignore_errors=True)
+                if containerd:
+                    build.round_in_containers(containerd, command, options.ready, number)
+                else:
+                    build.round(["--gpu-memory", "direct"] if options.stand_in else [], command, options.ready,
+                                counted=number > 0)
     before, after = (build.times for build in builds)
     print(f"{'':28}{'':18}{'before':>10}{'after':>10}{'ratio':>8}")
     for key in after:
