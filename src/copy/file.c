@@ -158,7 +158,8 @@ static int sink_submit(void *context, struct copy_request *request)
     return 0;
 }
 
-struct copy_endpoint copy_sink_files(struct copy_files *files)
+/* Skips zeros, so the files have to be new and to have their final length. */
+static struct copy_endpoint copy_sink_files(struct copy_files *files)
 {
     static const struct copy_endpoint_ops ops = {.begin = sink_begin,
                                                  .end = file_end,
@@ -222,16 +223,6 @@ static int prepare_target(int fd, uint64_t size, struct error *error)
                      (unsigned long long)size);
 }
 
-static int copy_prepared(struct file_copy *copy, const struct progress *progress,
-                         struct error *error)
-{
-    copy->threads = copy_threads(copy->threads);
-    if (copy->threads == 1)
-        return run_copy(copy, progress, error);
-    /* This process has to stay without other threads (basic/leaf.h). */
-    return helper_run(run_copy, copy, progress, error);
-}
-
 int copy_descriptors(const int *from, const int *to, size_t count, unsigned threads,
                      const struct progress *progress, struct error *error)
 {
@@ -240,7 +231,7 @@ int copy_descriptors(const int *from, const int *to, size_t count, unsigned thre
                              .to = {.fds = to},
                              .sizes = sizes,
                              .count = count,
-                             .threads = threads};
+                             .threads = copy_threads(threads)};
 
     if (!sizes)
         return error_set(error, "out-of-memory", ENOMEM, "Too many files to copy");
@@ -252,7 +243,9 @@ int copy_descriptors(const int *from, const int *to, size_t count, unsigned thre
         if (r < 0)
             return r;
     }
-    return copy_prepared(&copy, progress, error);
+    /* This process has to stay without other threads (basic/leaf.h). */
+    return copy.threads == 1 ? run_copy(&copy, progress, error)
+                             : helper_run(run_copy, &copy, progress, error);
 }
 
 static int copy_small(int from, int to, uint64_t size)

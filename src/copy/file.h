@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files as sources and sinks of the copy engine, and functions that copy files with it. */
+/* Files as a source of the copy engine, and functions that copy files with it. */
 #pragma once
 
 #include <stddef.h>
@@ -21,16 +21,14 @@ struct copy_files {
 /* Returns a source that reads files with pread(2). Holes are not read. */
 struct copy_endpoint copy_source_files(struct copy_files *files);
 
-/* Returns a sink that writes files with pwrite(2) and skips zeros. So the files have to be new and
- * to have their final length. */
-struct copy_endpoint copy_sink_files(struct copy_files *files);
-
 /* Writes all bytes at an offset. Returns 0 or a negative errno. */
 int file_write_at(int fd, const void *data, size_t length, uint64_t offset);
 
-/* Copies the regular file `from[i]` to the empty file `to[i]`, with holes where the data is zero.
+/*
+ * Copies each regular file `from[i]` to the empty file `to[i]`, with holes where the data is zero.
  * Runs `threads` (0: one for each processor) in a leaf process. Does not call fsync(2).
- * "disk-full", "copy-read", "copy-write". */
+ * "disk-full", "copy-read", "copy-write".
+ */
 int copy_descriptors(const int *from, const int *to, size_t count, unsigned threads,
                      const struct progress *progress, struct error *error);
 

@@ -133,9 +133,8 @@ static int test_copy(const char *root)
     CLEANUP(close_fd) int to = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     char *other = fixture_root();
     CLEANUP(close_fd) int from = open(other, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    CLEANUP(close_fd)
-    int source = -1,
-        target = openat(to, "big", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    CLEANUP(close_fd) int target = openat(to, "big", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    CLEANUP(close_fd) int source = -1;
     struct error error = ERROR_INIT;
     int r;
 

@@ -81,7 +81,7 @@ static int compare_extent(void *context, const struct extent *extent, const void
 
     (void)error;
     fixture_fill(expected, length_of(i), i % 11);
-    assert_true(i % 11 ? memcmp(data, expected, length_of(i)) == 0 : !data);
+    assert_true(i % 11 ? data && memcmp(data, expected, length_of(i)) == 0 : !data);
     assert_false(seen[i]);
     seen[i] = true;
     return 0;

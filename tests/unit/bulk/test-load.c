@@ -186,7 +186,7 @@ static int compare_written(void *thread, const struct extent *extent, const void
 
     (void)thread;
     (void)error;
-    assert_true(number % 2 ? !data : memcmp(data, scene.plain, extent->length) == 0);
+    assert_true(number % 2 ? !data : data && memcmp(data, scene.plain, extent->length) == 0);
     scene.written[number]++;
     return 0;
 }

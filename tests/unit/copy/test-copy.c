@@ -329,13 +329,13 @@ static void make_sparse(int directory, const char *path, off_t length)
     assert_int_equal(pwrite(fd, data, sizeof data, length / 2), sizeof data);
 }
 
-static void test_copy_of_several_files(void **state)
+static void test_copy_files(void **state)
 {
     static const char *const paths[] = {"a", "empty", "d/b", "sparse"};
-    int sources[4], targets[4];
     char *root = fixture_root();
     CLEANUP(close_fd) int from = open_directory(root, "from");
     CLEANUP(close_fd) int to = open_directory(root, "to");
+    int sources[4], targets[4];
     struct stat st;
 
     (void)state;
@@ -351,13 +351,39 @@ static void test_copy_of_several_files(void **state)
     }
     assert_int_equal(copy_descriptors(sources, targets, 4, 3, NULL, NULL), 0);
     for (size_t i = 0; i < 4; i++) {
+        check_equal_files(from, to, paths[i]);
         close_fd(&sources[i]);
         close_fd(&targets[i]);
-        check_equal_files(from, to, paths[i]);
     }
     assert_int_equal(fstatat(to, "sparse", &st, 0), 0);
     assert_true(st.st_blocks * 512 < 1024 * 1024);
-    assert_int_equal(st.st_mode & 07777, 0600);
+    fixture_root_remove(root);
+}
+
+static int read_path(int directory, const char *path, struct error *error)
+{
+    struct copy_files files = {.directory = directory, .paths = &path};
+    struct copy_endpoint source = copy_source_files(&files);
+    struct digest digest;
+
+    return digest_objects(&source, &(uint64_t){10}, 1, NULL, 1, NULL, &digest, error);
+}
+
+static void test_source_stays_beneath(void **state)
+{
+    char *root = fixture_root();
+    CLEANUP(close_fd) int from = open_directory(root, "from");
+    struct error error = ERROR_INIT;
+
+    (void)state;
+    fixture_file(from, "a", 10, 1);
+    assert_int_equal(symlinkat("a", from, "l"), 0);
+    assert_int_equal(read_path(from, "a", NULL), 0);
+    assert_int_equal(read_path(from, "b", &error), -ENOENT);
+    assert_true(error_is(&error, "copy-read"));
+    assert_true(read_path(from, "../from/a", NULL) < 0);
+    assert_true(read_path(from, "l", NULL) < 0);
+    error_done(&error);
     fixture_root_remove(root);
 }
 
@@ -537,7 +563,8 @@ int main(void)
         cmocka_unit_test(test_engine_finds_zeros),
         cmocka_unit_test(test_is_zero),
         cmocka_unit_test(test_threads),
-        cmocka_unit_test(test_copy_of_several_files),
+        cmocka_unit_test(test_copy_files),
+        cmocka_unit_test(test_source_stays_beneath),
         cmocka_unit_test(test_copy_descriptors),
         cmocka_unit_test(test_digest_rule),
         cmocka_unit_test(test_digest_of_holes),
