@@ -4,6 +4,8 @@
  * threads inherit: credentials, Landlock domains, flags of prctl(2). It makes some system calls and
  * ends, and with it everything that the calls have changed about the thread. So it can try what the
  * stopped thread itself must not do. It also ends by itself when CRIU is killed meanwhile.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

@@ -16,6 +16,8 @@
  * The kernel tells and changes these limits only for the calling thread. So a stopped thread makes
  * the system calls itself. The test for a Landlock domain puts the caller into one, so a companion
  * makes it (companion.h).
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

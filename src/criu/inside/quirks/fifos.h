@@ -6,6 +6,8 @@
  * reports POLLHUP from then on.
  *
  * So the first descriptor is replaced by one for reading before the second is opened.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

@@ -6,6 +6,8 @@
  *
  * IP_TRANSPARENT allows such addresses, too, so CRIU sees IP_FREEBIND on these sockets.
  * state/socket-options.c restores the real values of both.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

@@ -7,6 +7,8 @@
  * the kernel lists it among the TCP sockets, too. So it is presented to CRIU as one, and CRIU
  * restores it as such. Clients with MPTCP then use TCP by themselves. Connections with MPTCP remain
  * refused.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

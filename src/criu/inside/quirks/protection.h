@@ -6,6 +6,8 @@
  *
  * Both are saved in a file among the images. The main thread of a restored process sets them again
  * by system calls of its own (tracee.h).
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

@@ -7,6 +7,8 @@
  * (skip_sigstop() in compel/src/lib/infect.c). But the kernel delivers lower numbers first. So the
  * process would lose a SIGCHLD or SIGUSR1, and the SIGSTOP would hit CRIU's code. Here all other
  * signals are blocked for that moment.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

@@ -6,6 +6,8 @@
  * CRIU's restorer sets the flag last, when the helper processes that it has put between a daemon
  * and its parent have ended. By then the kernel has given the daemon to process 1, outside of the
  * tree. So here the flag is set as soon as the process exists.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

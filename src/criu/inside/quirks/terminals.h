@@ -8,6 +8,8 @@
  * Here the data return to the source as soon as they are read, with the processing of termios(3)
  * turned off. A restore writes them in the same way. Data that might not fit again are not touched
  * (proc/terminal-queue.h), and the capture reports them.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 

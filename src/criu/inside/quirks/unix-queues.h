@@ -5,6 +5,8 @@
  * takes a pending error away from the process, and then fails.
  *
  * So CRIU gets a marker in place of each empty message, and never reads an error.
+ *
+ * Last seen to be needed with CRIU 4.2.1.
  */
 #pragma once
 
