@@ -175,6 +175,8 @@ static int run_agent(const struct agent_settings *settings)
     struct error error = ERROR_INIT;
     int status = -EPERM;
 
+    if (settings->untested_criu && *settings->untested_criu)
+        (void)setenv("STASIS_CRIU", settings->untested_criu, 1);
     if (geteuid() != 0)
         (void)error_set(&error, "not-root", EPERM, "snapshot-agent has to run as root");
     else if (agent_settings_prepare_store(settings, &error) == 0 &&

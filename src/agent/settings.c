@@ -76,6 +76,7 @@ static const struct setting_key keys[] = {
     {"restore.nsRestorePath", SETTING_OTHER, 0, NULL},
     {"restore.restoreReadyTimeoutSeconds", SETTING_OTHER, 0, NULL},
     {"criu.ghostLimit", SETTING_BYTES, AT(ghost_limit), NULL},
+    {"criu.untestedPath", SETTING_TEXT, AT(untested_criu), NULL},
     {"criu.binaryPath", SETTING_OTHER, 0, NULL},
     {"criu.logLevel", SETTING_OTHER, 0, NULL},
     {"criu.workDir", SETTING_OTHER, 0, NULL},
@@ -381,6 +382,7 @@ void agent_settings_done(struct agent_settings *settings)
     free(settings->state_directory);
     free(settings->runtime_endpoint);
     free(settings->listen_address);
+    free(settings->untested_criu);
     setting_list_free(settings->exclusions);
     setting_list_free(settings->more_exclusions);
     setting_list_free(settings->overlay_exclusions);

@@ -31,6 +31,7 @@ struct agent_settings {
     bool protocols[PROTOCOL_COUNT];
     char **exclusions;                            /* NULL-terminated: rootfs/rootfs.h */
     char **more_exclusions, **overlay_exclusions; /* used only while the file is read */
+    char *untested_criu; /* path of a CRIU of any version; NULL: a tested one is found */
     enum tcp_policy tcp;
     bool skip_in_flight; /* omit TCP connections that the workload does not accept in time */
     enum compression compression;

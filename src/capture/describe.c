@@ -163,9 +163,7 @@ static void add_device_objects(const struct capture *capture)
 
 json_t *capture_describe(const struct capture *capture)
 {
-    unsigned version = capture->criu.version;
-    CLEANUP(free_ptr)
-    char *criu = text_format("%u.%u.%u", version / 10000, version / 100 % 100, version % 100);
+    CLEANUP(free_ptr) char *criu = criu_version_text(capture->criu.version);
     json_t *manifest = json_build(
         "{ss so so s{ss} sO sf}", "stasis", STASIS_VERSION, "source", describe_source(capture),
         "workload", describe_captured_workload(capture), "criu", "version", criu, "phases",

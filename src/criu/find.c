@@ -25,14 +25,32 @@
 
 enum { TRIALS_MAXIMUM = 1 << 16 };
 
-/* Identifies a trial by everything that can change its result: the program and the kernel. */
-static char *trial_key(const char *path)
+/* The versions with which all tests have passed. docs/criu.md says how to add one. */
+static const unsigned tested_versions[] = {40201};
+
+bool criu_version_is_tested(unsigned version)
 {
-    CLEANUP(free_ptr) char *identity = criu_identify(path);
+    for (size_t i = 0; i < sizeof tested_versions / sizeof tested_versions[0]; i++) {
+        if (tested_versions[i] == version)
+            return true;
+    }
+    return false;
+}
+
+char *criu_version_text(unsigned version)
+{
+    return text_format("%u.%u.%u", version / 10000, version / 100 % 100, version % 100);
+}
+
+/* Identifies a trial by everything that can change its result: program, library and kernel. */
+static char *trial_key(const char *path, const char *inside)
+{
+    CLEANUP(free_ptr) char *program = criu_identify(path), *library = criu_identify(inside);
     struct utsname kernel;
 
-    return identity && uname(&kernel) == 0 ? text_format("%s %s %s", path, identity, kernel.release)
-                                           : NULL;
+    if (!program || !library || uname(&kernel) < 0)
+        return NULL;
+    return text_format("%s %s %s %s", path, program, library, kernel.release);
 }
 
 static char *trials_path(void)
@@ -115,30 +133,38 @@ static int find_trial(const char *path, const char *key)
 /* Whether a trial has failed for a reason that lies neither in CRIU nor in the kernel. */
 static bool may_pass_later(const struct error *error)
 {
-    static const char *const codes[] = {
-        "interrupted", "system",         "disk-full", "out-of-memory",
-        "criu-start",  "freeze-timeout", NULL};
+    static const char *const codes[] = {"interrupted",   "system",        "disk-full",
+                                        "out-of-memory", "criu-start",    "freeze-timeout",
+                                        "pid-taken",     "address-taken", NULL};
 
     return error_is_one_of(error, codes);
 }
 
-/* Without `again`, a CRIU that has failed before counts as missing (-ENOENT). */
-static int try_candidate(const char *path, bool again, unsigned *ret_version, struct error *error)
+struct search {
+    char *inside;  /* path of criu-inside.so */
+    bool chosen;   /* the user has named the candidate */
+    bool again;    /* without it, a CRIU that has failed before counts as missing (-ENOENT) */
+    bool untested; /* a candidate works, and was passed over for its version */
+    struct buffer reasons; /* why candidates were not taken */
+};
+
+static int try_candidate(const struct search *search, const char *path, unsigned *ret_version,
+                         struct error *error)
 {
-    CLEANUP(free_ptr) char *key = trial_key(path);
+    CLEANUP(free_ptr) char *key = trial_key(path, search->inside);
     unsigned version = 0;
     int remembered, r;
 
     if (!key || access(path, X_OK) < 0)
         return error_set(error, "criu-missing", errno, "%s", path);
     remembered = find_trial(path, key);
-    if (remembered == 0 && !again)
+    if (remembered == 0 && !search->again)
         return -ENOENT;
     if (remembered > 0) {
         *ret_version = (unsigned)remembered;
         return 0;
     }
-    r = criu_trial(path, &version, error);
+    r = criu_trial(path, search->inside, &version, error);
     if (r == 0 || !may_pass_later(error))
         remember_trial(key, version);
     if (r < 0)
@@ -164,9 +190,9 @@ static char *find_in_path(void)
     return NULL;
 }
 
-/* Tests the CRIU at `path`, which it takes over. Appends the reason of a failure to `reasons`. */
-static int try_installation(char *path, bool private_copy, bool again,
-                            struct criu_installation *ret_installation, struct buffer *reasons)
+/* Tests the CRIU at `path`, which it takes over. */
+static int try_installation(struct search *search, char *path, bool private_copy,
+                            struct criu_installation *ret_installation)
 {
     struct error why = ERROR_INIT;
     unsigned version = 0;
@@ -174,7 +200,13 @@ static int try_installation(char *path, bool private_copy, bool again,
 
     if (!path)
         return -ENOENT;
-    r = try_candidate(path, again, &version, &why);
+    r = try_candidate(search, path, &version, &why);
+    if (r == 0 && !search->chosen && !criu_version_is_tested(version)) {
+        CLEANUP(free_ptr) char *text = criu_version_text(version);
+
+        search->untested = true;
+        r = error_set(&why, "criu-untested", 0, "%s has the untested version %s", path, text);
+    }
     if (r == 0) {
         *ret_installation = (struct criu_installation){.path = path,
                                                        .version = version,
@@ -183,36 +215,29 @@ static int try_installation(char *path, bool private_copy, bool again,
         return 0;
     }
     if (r != -ENOENT)
-        (void)buffer_printf(reasons, "%s%s", reasons->length ? "; " : "", why.message);
+        (void)buffer_printf(&search->reasons, "%s%s", search->reasons.length ? "; " : "",
+                            why.message);
     error_done(&why);
     free(path);
     return r;
 }
 
-/* Prefers the CRIU in PATH to the private copy, unless it is too old. */
-static int try_usual_installations(bool again, struct criu_installation *ret_installation,
-                                   struct buffer *reasons)
+static int try_installations(struct search *search, const char *chosen,
+                             struct criu_installation *ret_installation)
 {
-    struct criu_installation private_copy;
-    int r = try_installation(find_in_path(), false, again, ret_installation, reasons);
-
-    if (r == 0 && ret_installation->version >= CRIU_ADVISED_VERSION)
+    if (search->chosen)
+        return try_installation(search, text_copy(chosen), true, ret_installation);
+    if (try_installation(search, find_in_path(), false, ret_installation) == 0)
         return 0;
-    if (try_installation(text_copy(STASIS_CRIU_PREFIX "/criu"), true, again, &private_copy,
-                         reasons) < 0)
-        return r;
-    if (r == 0)
-        criu_installation_done(ret_installation);
-    *ret_installation = private_copy;
-    return 0;
+    return try_installation(search, text_copy(STASIS_CRIU_PREFIX "/criu"), true, ret_installation);
 }
 
 int criu_find(struct criu_installation *ret_installation, struct error *error)
 {
     const char *chosen = getenv("STASIS_CRIU");
-    struct buffer reasons = BUFFER_INIT(16384);
+    struct search search = {.chosen = chosen && *chosen, .reasons = BUFFER_INIT(16384)};
     struct rlimit files;
-    int interrupted, r = -ENOENT;
+    int interrupted, r;
 
     if (geteuid() != 0)
         return error_set(error, "not-root", EPERM, "Only root can test CRIU");
@@ -220,22 +245,66 @@ int criu_find(struct criu_installation *ret_installation, struct error *error)
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_max < FD_SETSIZE)
         return error_set(error, "descriptor-too-high", EMFILE,
                          "CRIU needs a hard limit of at least %d open files", FD_SETSIZE);
+    r = installation_find(PART_CRIU_INSIDE, &search.inside, error);
+    if (r < 0)
+        return r;
+    r = try_installations(&search, chosen, ret_installation);
     /* Those that have failed before are tried again when there is nothing else to try. */
-    for (int again = 0; again < 2 && r < 0 && reasons.length == 0; again++)
-        r = chosen && *chosen
-                ? try_installation(text_copy(chosen), true, again, ret_installation, &reasons)
-                : try_usual_installations(again, ret_installation, &reasons);
+    if (r < 0 && (search.reasons.length == 0 || search.untested)) {
+        search.again = true;
+        search.reasons.length = 0;
+        r = try_installations(&search, chosen, ret_installation);
+    }
     /* An interrupted trial does not show that CRIU is unusable. */
     interrupted = r < 0 ? interrupt_check(error) : 0;
     if (interrupted < 0)
         r = interrupted;
-    else if (r < 0 && reasons.length)
-        r = error_set(error, "criu-unusable", ENOTSUP, "No usable CRIU: %s", reasons.data);
+    else if (r < 0 && search.reasons.length)
+        r = error_set(error, search.untested ? "criu-untested" : "criu-unusable", ENOTSUP,
+                      "No usable CRIU: %s", search.reasons.data);
     else if (r < 0)
         r = error_set(error, "criu-missing", ENOENT, "CRIU was not found%s%s",
-                      chosen && *chosen ? " at $STASIS_CRIU, " : "", chosen ? chosen : "");
-    buffer_done(&reasons);
+                      search.chosen ? " at $STASIS_CRIU, " : "", chosen ? chosen : "");
+    buffer_done(&search.reasons);
+    free(search.inside);
     return r;
+}
+
+/* 0: the manifest does not say. Early ones have a number, and not a text. */
+static unsigned read_saved_version(const json_t *manifest)
+{
+    const json_t *value = json_object_get(json_object_get(manifest, "criu"), "version");
+    const char *text = json_string_value(value);
+    unsigned version = 0;
+
+    if (!text)
+        return (unsigned)json_integer_value(value);
+    for (int part = 0; part < 3; part++) {
+        char *end;
+
+        version = version * 100 + (unsigned)strtoul(text, &end, 10);
+        text = end + (*end == '.');
+    }
+    return version;
+}
+
+int criu_check_snapshot(const struct criu_installation *installation, const json_t *manifest,
+                        struct reporter *reporter, struct error *error)
+{
+    const unsigned saved = read_saved_version(manifest), used = installation->version;
+    CLEANUP(free_ptr) char *saver = criu_version_text(saved), *own = criu_version_text(used);
+    CLEANUP(free_ptr) char *note = NULL;
+
+    if (saved == 0 || saved / 100 == used / 100)
+        return 0;
+    if (saved > used)
+        return error_set(error, "criu-version", 0,
+                         "The snapshot was taken with CRIU %s, and this is the older %s", saver,
+                         own);
+    note = text_format(
+        "The snapshot was taken with CRIU %s, and is restored with %s [criu-version]", saver, own);
+    reporter_note(reporter, note);
+    return 0;
 }
 
 void criu_installation_done(struct criu_installation *installation)

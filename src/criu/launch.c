@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/personality.h>
 #include <sys/resource.h>
 #include <sys/select.h>
@@ -24,6 +25,7 @@
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "criu/guard.h"
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "protocol/broker.h"
 
@@ -91,7 +93,7 @@ static void copy_fds_up(const struct criu_launch *launch, struct safe_fds *safe)
 }
 
 /* `safe`: copies above all fixed numbers, so the order does not matter. */
-static int install_fixed_fds(const struct safe_fds *safe, int null, int socket)
+static int install_fixed_fds(const struct safe_fds *safe, int null, int socket, int hooks)
 {
     const struct {
         int fd, number;
@@ -102,6 +104,7 @@ static int install_fixed_fds(const struct safe_fds *safe, int null, int socket)
         {safe->images, CRIU_IMAGES_FD},
         {safe->work, CRIU_WORK_FD},
         {socket, CRIU_SOCKET_FD},
+        {hooks, CRIU_HOOKS_FD},
         {safe->plugin, CRIU_PLUGIN_FD},
         {safe->mounts, CRIU_MOUNT_NAMESPACE_FD},
         {safe->users, CRIU_USER_NAMESPACE_FD},
@@ -116,7 +119,7 @@ static int install_fixed_fds(const struct safe_fds *safe, int null, int socket)
     return r;
 }
 
-static int install_fds(const struct criu_launch *launch, int socket)
+static int install_fds(const struct criu_launch *launch, int socket, int hooks)
 {
     CLEANUP(close_fd) int opened = open("/dev/null", O_RDWR | O_CLOEXEC);
     CLEANUP(close_fd) int null = copy_fd_up(opened);
@@ -127,7 +130,7 @@ static int install_fds(const struct criu_launch *launch, int socket)
         return -errno;
     copy_fds_up(launch, &safe);
     close_fd(&opened); /* its number may be one of the fixed ones */
-    r = install_fixed_fds(&safe, null, socket);
+    r = install_fixed_fds(&safe, null, socket, hooks);
     for (size_t i = 0; r == 0 && i < launch->inherited_count; i++)
         r = install_fd(safe.inherited[i], CRIU_FIRST_INHERITED_FD + (int)i);
     if (r == 0)
@@ -170,6 +173,7 @@ static int set_environment(const struct criu_launch *launch)
         int fd;
     } descriptors[] = {
         {BROKER_SOCKET_VARIABLE, launch->plugin_socket >= 0, CRIU_PLUGIN_FD},
+        {INSIDE_HOOKS_VARIABLE, true, CRIU_HOOKS_FD},
         {INSIDE_MOUNTS_VARIABLE, launch->mount_namespace > 0, CRIU_MOUNT_NAMESPACE_FD},
         {INSIDE_USERS_VARIABLE, launch->user_namespace > 0, CRIU_USER_NAMESPACE_FD},
         {INSIDE_BULK_VARIABLE, launch->bulk_directory > 0, CRIU_BULK_FD},
@@ -245,8 +249,8 @@ _Noreturn static void become_criu(const struct criu_launch *launch, int sender)
     char socket_number[16];
     struct rlimit files;
     sigset_t none;
-    /* `own`: the socket for the caller, and a pidfd by which it notices CRIU's end */
-    int own[2], far;
+    /* `own`: the socket for the caller, a pidfd by which it notices CRIU's end, and the hooks */
+    int own[3], far, hooks;
 
     /* Ctrl-C in a terminal must not end CRIU in the middle of its work. This program receives it
      * and undoes everything in order. */
@@ -280,11 +284,14 @@ _Noreturn static void become_criu(const struct criu_launch *launch, int sender)
     /* CRIU's own end of the socket pair stays in this process, so that its peer is itself
      * (launch.h). The caller gets the other end, and a pidfd. */
     own[1] = (int)syscall(SYS_pidfd_open, getpid(), 0);
-    if (own[1] < 0 || ipc_pair(&own[0], &far) < 0 || ipc_send(sender, "", 1, own, 2) < 0)
+    own[2] = memfd_create("stasis-hooks", MFD_CLOEXEC);
+    if (own[1] < 0 || own[2] < 0 || ftruncate(own[2], sizeof(struct hook_page)) < 0 ||
+        ipc_pair(&own[0], &far) < 0 || ipc_send(sender, "", 1, own, 3) < 0)
         _exit(127);
-    /* Its number may be one of those that install_fds() fills. */
+    /* Their numbers may be among those that install_fds() fills. */
     far = fd_duplicate(far, SAFE_FD);
-    if (far < 0 || install_fds(launch, far) < 0 || set_environment(launch) < 0)
+    hooks = fd_duplicate(own[2], SAFE_FD);
+    if (far < 0 || hooks < 0 || install_fds(launch, far, hooks) < 0 || set_environment(launch) < 0)
         _exit(127);
     (void)snprintf(socket_number, sizeof socket_number, "%d", CRIU_SOCKET_FD);
     /* CRIU would keep the locks and pipes of this program open until its end. */

@@ -5,7 +5,7 @@
  * CRIU looks up descriptors as /proc/<peer of the socket>/fd/N, so the peer has to be in its own
  * pid namespace. Therefore the process that becomes CRIU creates the socket pair itself, and is its
  * own peer. The descriptors are those that it has inherited. It sends the other end of the socket
- * pair to its caller.
+ * pair to its caller, with a pidfd of itself and the memory in which its hooks are counted.
  */
 #pragma once
 
@@ -27,7 +27,8 @@ enum {
     CRIU_BULK_FD = 16,
     CRIU_KERNEL_CACHE_FD = 17,
     CRIU_UNDO_LOG_FD = 18,
-    CRIU_FIRST_INHERITED_FD = 19,
+    CRIU_HOOKS_FD = 19,
+    CRIU_FIRST_INHERITED_FD = 20,
 };
 
 /* Where CRIU works: in namespaces of a process. */
@@ -47,14 +48,12 @@ struct criu_guard;
 
 struct criu_launch {
     const char *binary;           /* path in the mount namespace where CRIU is loaded */
-    const char *inside;           /* path of criu-inside.so, which is preloaded; NULL: none */
+    const char *inside;           /* path of criu-inside.so, which is preloaded */
     const char *plugin_directory; /* NULL: CRIU runs without plugins */
     const char *cuda_processes; /* a capture: ids of processes with CUDA state, "12,15"; or NULL */
-    const char
-        *rights; /* credentials for access to files (criu/inside/confine/rights.h); NULL: root */
+    const char *rights; /* credentials for files (criu/inside/confine/rights.h); NULL: root */
     int images_directory;
-    int bulk_directory;  /* for images with plain contents (criu/inside/core/bulk.h); 0: the one
-                            above */
+    int bulk_directory;  /* for plain contents (criu/inside/core/bulk.h); 0: the one above */
     int work_directory;  /* logs and statistics */
     int kernel_cache;    /* cache of kernel features (criu/find.h); 0: CRIU finds it by itself */
     int plugin_socket;   /* -1: none */

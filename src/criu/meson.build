@@ -1,5 +1,5 @@
 criu_lib = static_library('criu',
-  'find.c', 'guard.c', 'launch.c', 'log.c', 'repair.c', 'session.c', 'trial.c',
+  'due-hooks.c', 'find.c', 'guard.c', 'launch.c', 'log.c', 'repair.c', 'session.c', 'trial.c',
   'inside/core/tracee.c', 'inside/guard/undo-log.c',
   'images/calls.c', 'images/check-files.c', 'images/check-namespaces.c',
   'images/credentials.c', 'images/deferred-state.c', 'images/deleted.c', 'images/file-locks.c', 'images/files.c',

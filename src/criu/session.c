@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -18,7 +19,9 @@
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "criu-rpc.pb-c.h"
+#include "criu/due-hooks.h"
 #include "criu/guard.h"
+#include "criu/images/images.h"
 #include "criu/inside/guard/undo-log.h"
 #include "criu/launch.h"
 #include "criu/log.h"
@@ -62,6 +65,7 @@ struct criu_session {
     int result;         /* reason of the cancellation, as a negative errno and an error */
     struct error reason;
     struct criu_guard guard; /* of a capture */
+    struct criu_hooks hooks;
 };
 
 /* CRIU's names for its stops. It also stops at others, where it is resumed at once. */
@@ -85,26 +89,35 @@ int criu_session_open(int receiver, const struct criu_session_options *options,
                       struct criu_session **ret_session, struct error *error)
 {
     struct criu_session *session;
-    int own[2] = {-1, -1};
+    int own[3] = {-1, -1, -1};
+    void *hooks;
     int status;
-    ssize_t length = ipc_receive(receiver, &status, sizeof status, own, 2, START_TIMEOUT_MSEC);
+    ssize_t length = ipc_receive(receiver, &status, sizeof status, own, 3, START_TIMEOUT_MSEC);
 
     if (length == sizeof status) {
         CLEANUP(free_ptr) char *end = process_end_text(status);
 
         return error_set(error, "criu-start", ECONNRESET, "CRIU ended %s before it started", end);
     }
-    if (length <= 0 || own[1] < 0)
+    if (length <= 0 || own[2] < 0)
         return error_set(error, "criu-start",
                          length == -EAGAIN ? ETIMEDOUT
                          : length < 0      ? (int)length
                                            : ECONNRESET,
                          "CRIU did not start");
+    hooks = mmap(NULL, sizeof(struct hook_page), PROT_READ | PROT_WRITE, MAP_SHARED, own[2], 0);
+    close_fd(&own[2]);
+    if (hooks == MAP_FAILED) {
+        close_fd(&own[0]);
+        close_fd(&own[1]);
+        return error_set(error, "criu-start", ENOMEM, "Can't share memory with CRIU");
+    }
     session = allocate(sizeof *session);
     *session = (struct criu_session){.options = *options,
                                      .socket = own[0],
                                      .process = own[1],
                                      .parent = fd_duplicate(receiver, 0),
+                                     .hooks = {.page = hooks},
                                      .guard = CRIU_GUARD_INIT,
                                      .message = allocate(MESSAGE_MAXIMUM)};
     *ret_session = session;
@@ -275,6 +288,16 @@ void criu_session_on_wait(struct criu_session *session, void (*function)(void *c
     session->on_wait_context = context;
 }
 
+void criu_session_set_timeout(struct criu_session *session, unsigned seconds)
+{
+    session->options.timeout_seconds = seconds;
+}
+
+void criu_session_kill(struct criu_session *session)
+{
+    (void)syscall(SYS_pidfd_send_signal, session->process, SIGKILL, NULL, 0);
+}
+
 /* Waits until CRIU has sent a message or ended, or its supervising process has ended. */
 static int session_wait_readable(struct criu_session *session, struct error *error)
 {
@@ -339,16 +362,39 @@ static int session_receive(struct criu_session *session, Criu__Response **ret_re
     return 0;
 }
 
+/* Ends a restore that CRIU would not undo any more. CRIU is killed last: until then it keeps the
+ * processes stopped. */
+static void session_kill_all(struct criu_session *session)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    pid_t pid = criu_session_pid(session);
+
+    if (pid > 0)
+        (void)process_tree_read(pid, &tree, NULL);
+    for (size_t i = 1; i < tree.count; i++)
+        (void)kill(tree.processes[i].pid, SIGKILL);
+    criu_session_kill(session);
+    session->state = SESSION_OVER;
+}
+
 /* Receives the next message. A failure ends the session and is explained by CRIU's log. */
 static int session_receive_explained(struct criu_session *session, Criu__Response **ret_response,
                                      struct error *error)
 {
     int r = session_receive(session, ret_response, error);
 
-    if (r == 0 && (*ret_response)->type != CRIU__REQUEST_TYPE__NOTIFY && !(*ret_response)->success)
+    if (r == 0 && (*ret_response)->type != CRIU__REQUEST_TYPE__NOTIFY &&
+        !(*ret_response)->success) {
+        /* If the library is missing, CRIU's log shows only the consequences. */
+        r = criu_hooks_check(&session->hooks, HOOK_START, error);
+        if (r < 0) {
+            session->state = SESSION_OVER;
+            return r;
+        }
         r = error_set(error, "criu-failed",
                       (*ret_response)->has_cr_errno ? (*ret_response)->cr_errno : 0,
                       "CRIU could not %s the processes", session->action);
+    }
     if (r < 0 && session->revoked) {
         r = session->result;
         assert(r < 0);
@@ -446,6 +492,11 @@ int criu_session_reach(struct criu_session *session, enum criu_stop stop, pid_t 
             r = session_wait_stop(session, &reached, &pid, error);
         if (r < 0)
             return r;
+        r = criu_hooks_at_stop(&session->hooks, reached, error);
+        if (r < 0 && reached == CRIU_STOP_READY)
+            session_kill_all(session);
+        if (r < 0)
+            return r;
     } while (reached < stop);
     if (reached != stop)
         return error_set(error, "criu-protocol", EPROTO,
@@ -504,6 +555,7 @@ void criu_session_free(struct criu_session *session)
     if (session->options.process > 0)
         (void)criu_reap(session->options.process);
     criu_guard_done(&session->guard);
+    (void)munmap(session->hooks.page, sizeof(struct hook_page));
     error_done(&session->reason);
     free(session->message);
     free(session);
@@ -593,8 +645,12 @@ int criu_session_restore(struct criu_session *session, const struct criu_restore
     Criu__Options options = CRIU__OPTIONS__INIT;
     Criu__Request request = CRIU__REQUEST__INIT;
     char log_file[] = CRIU_RESTORE_LOG;
+    int r = criu_images_count(restore->images, &session->hooks.processes, &session->hooks.threads,
+                              error);
 
     assert(session->state == SESSION_IDLE);
+    if (r < 0)
+        return r;
     session->action = "restore";
     session->log = CRIU_RESTORE_LOG;
     set_common(&options, restore->shell_job, restore->log_level, log_file);
@@ -628,7 +684,7 @@ int criu_session_version(struct criu_session *session, unsigned *ret_version, st
     r = session_receive_explained(session, &response, error);
     if (r < 0) {
         /* Otherwise criu_session_free() would wait for a CRIU that hangs. */
-        (void)syscall(SYS_pidfd_send_signal, session->process, SIGKILL, NULL, 0);
+        criu_session_kill(session);
         return r;
     }
     session->state = SESSION_OVER;

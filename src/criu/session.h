@@ -57,6 +57,7 @@ struct criu_dump {
 };
 
 struct criu_restore {
+    int images; /* the directory that CRIU was started with; borrowed */
     bool shell_job;
     enum tcp_policy tcp;
     /* "tty[rdev:dev]", "pipe:[inode]": the files for which the descriptors of criu_launch.inherited
@@ -95,9 +96,9 @@ struct criu_location;
 int criu_session_start(const struct criu_launch *launch, const struct criu_location *location,
                        struct criu_session **ret_session, struct error *error);
 
-/* Send a request and return at once. "criu-died". Until a dump has saved everything, a signal or a
- * time limit (basic/interrupt.h) makes CRIU undo what it did. The next wait then ends with that
- * error. */
+/* Send a request and return at once. "criu-died", "criu-images". Until a dump has saved everything,
+ * a signal or a time limit (basic/interrupt.h) makes CRIU undo what it did. The next wait then ends
+ * with that error. */
 int criu_session_dump(struct criu_session *session, const struct criu_dump *dump,
                       struct error *error);
 int criu_session_restore(struct criu_session *session, const struct criu_restore *restore,
@@ -108,10 +109,17 @@ int criu_session_restore(struct criu_session *session, const struct criu_restore
  * `ret_pid` (may be NULL): the process that CRIU names there (0: none), in CRIU's pid namespace; at
  * CRIU_STOP_DONE of a restore, the root process. After a failure CRIU's log gives the code and the
  * cause: "criu-failed", "criu-died", "criu-timeout", "criu-protocol" (also when CRIU reaches a
- * later stop first), or the code of a known cause (criu/log.h).
+ * later stop first), or the code of a known cause (criu/log.h). "criu-hook": a hook that was due
+ * has not fired (criu/inside/core/hooks.h).
  */
 int criu_session_reach(struct criu_session *session, enum criu_stop stop, pid_t *ret_pid,
                        struct error *error);
+
+/* Changes the time limit for each wait (struct criu_session_options). */
+void criu_session_set_timeout(struct criu_session *session, unsigned seconds);
+
+/* Kills CRIU. Only for one that works on no process of a user. */
+void criu_session_kill(struct criu_session *session);
 
 /* Returns CRIU's process id in this pid namespace; 0: it has ended. */
 pid_t criu_session_pid(const struct criu_session *session);

@@ -13,10 +13,11 @@
 
 #include "basic/cleanup.h"
 #include "basic/file.h"
-#include "basic/installation.h"
 #include "basic/text.h"
 #include "criu/launch.h"
 #include "criu/session.h"
+
+enum { RESTORE_SECONDS = 60 };
 
 /* The process that CRIU saves. It has open files of the kinds that some CRIU versions can't save on
  * some kernels. It ends with its parent. */
@@ -75,59 +76,94 @@ static int start_subject(pid_t *ret_pid, struct error *error)
     return 0;
 }
 
-/* Starts a CRIU for one request: to save `subject`, or with 0 to name its version. */
-static int trial_request(const char *path, int directory, pid_t subject, unsigned *ret_version,
-                         struct error *error)
+static int ask_version(const struct criu_launch *launch, unsigned *ret_version, struct error *error)
 {
     CLEANUP(free_criu_session) struct criu_session *session = NULL;
-    CLEANUP(free_ptr) char *inside = NULL;
-    struct criu_launch launch = {.binary = path,
-                                 .images_directory = directory,
-                                 .work_directory = directory,
-                                 .plugin_socket = -1,
-                                 .messages = -1,
-                                 .revocable = true};
+    int r = criu_session_start(launch, &(struct criu_location){0}, &session, error);
+
+    return r < 0 ? r : criu_session_version(session, ret_version, error);
+}
+
+static int save_subject(const struct criu_launch *launch, pid_t subject, struct error *error)
+{
+    CLEANUP(free_criu_session) struct criu_session *session = NULL;
     const struct criu_dump dump = {
         .pid = subject, .leave_running = true, .timeout_seconds = 10, .log_level = 1};
-    int r;
+    int r = criu_session_start(launch, &(struct criu_location){0}, &session, error);
 
-    /* With this library CRIU also fills the cache of kernel features that later ones use
-     * (criu/inside/core/kernel-cache.h). */
-    if (installation_find(PART_CRIU_INSIDE, &inside, NULL) == 0)
-        launch.inside = inside;
-    r = criu_session_start(&launch, &(struct criu_location){0}, &session, error);
-    if (r < 0)
-        return r;
-    if (subject == 0)
-        return criu_session_version(session, ret_version, error);
-    r = criu_session_dump(session, &dump, error);
+    if (r == 0)
+        r = criu_session_dump(session, &dump, error);
     return r < 0 ? r : criu_session_reach(session, CRIU_STOP_DONE, NULL, error);
 }
 
-int criu_trial(const char *path, unsigned *ret_version, struct error *error)
+static int restore_subject(const struct criu_launch *launch, struct error *error)
+{
+    CLEANUP(free_criu_session) struct criu_session *session = NULL;
+    const struct criu_restore restore = {.images = launch->images_directory, .log_level = 1};
+    int r = criu_session_start(launch, &(struct criu_location){0}, &session, error);
+
+    if (r < 0)
+        return r;
+    criu_session_set_timeout(session, RESTORE_SECONDS);
+    r = criu_session_restore(session, &restore, error);
+    if (r == 0)
+        r = criu_session_reach(session, CRIU_STOP_DONE, NULL, error);
+    /* Otherwise the end of the session would wait for a CRIU that hangs. */
+    if (error_is(error, "criu-timeout"))
+        criu_session_kill(session);
+    return r;
+}
+
+/* Ends the process with this id if it is a child of this one. */
+static void end_subject(pid_t subject)
+{
+    if (waitpid(subject, NULL, WNOHANG) != 0)
+        return;
+    (void)kill(subject, SIGKILL);
+    (void)waitpid(subject, NULL, 0);
+}
+
+static int save_and_restore(struct criu_launch *launch, struct error *error)
+{
+    pid_t subject = -1;
+    int adopts = 0, r = start_subject(&subject, error);
+
+    if (r < 0)
+        return r;
+    r = save_subject(launch, subject, error);
+    end_subject(subject);
+    if (r < 0)
+        return r;
+    /* The copy has the same id, and becomes a child of this process when CRIU ends. */
+    (void)prctl(PR_GET_CHILD_SUBREAPER, &adopts);
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    launch->revocable = false;
+    r = restore_subject(launch, error);
+    end_subject(subject);
+    (void)prctl(PR_SET_CHILD_SUBREAPER, adopts);
+    return r;
+}
+
+int criu_trial(const char *path, const char *inside, unsigned *ret_version, struct error *error)
 {
     const char *chosen = getenv("TMPDIR");
     CLEANUP(free_ptr)
     char *folder = text_format("%s/stasis-trial-XXXXXX", chosen && *chosen ? chosen : "/tmp");
     CLEANUP(close_fd) int directory = -1;
+    struct criu_launch launch = {
+        .binary = path, .inside = inside, .plugin_socket = -1, .messages = -1, .revocable = true};
     unsigned version = 0;
-    pid_t subject = -1;
     int r;
 
     if (!mkdtemp(folder))
         return error_set(error, "system", errno, "Can't create %s", folder);
     directory = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    launch.images_directory = launch.work_directory = directory;
     r = directory < 0 ? error_set(error, "system", errno, "Can't open %s", folder) : 0;
     if (r == 0)
-        r = trial_request(path, directory, 0, &version, error);
+        r = ask_version(&launch, &version, error);
     if (r == 0)
-        r = start_subject(&subject, error);
-    if (r == 0)
-        r = trial_request(path, directory, subject, NULL, error);
-    if (subject > 0) {
-        (void)kill(subject, SIGKILL);
-        (void)waitpid(subject, NULL, 0);
-    }
+        r = save_and_restore(&launch, error);
     (void)directory_remove_all(AT_FDCWD, folder);
     if (r == 0)
         *ret_version = version;

@@ -3,7 +3,7 @@
 
 #include "basic/error.h"
 
-/* Lets the CRIU at `path` save a small process (a pipe, a listening TCP socket) that continues to
- * run, and returns CRIU's version. Leaves nothing behind. Errors: those of criu/session.h,
- * "system". */
-int criu_trial(const char *path, unsigned *ret_version, struct error *error);
+/* Lets the CRIU at `path`, with the library at `inside` preloaded, save and restore a small process
+ * (a pipe, a listening TCP socket), and returns CRIU's version. Each hook of the library is due in
+ * this. Leaves nothing behind. Errors: those of criu/session.h, "system". */
+int criu_trial(const char *path, const char *inside, unsigned *ret_version, struct error *error);

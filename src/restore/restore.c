@@ -31,6 +31,9 @@ static int check_snapshot(struct restore *restore, struct error *error)
     if (r == 0)
         r = criu_find(&restore->criu, error);
     if (r == 0)
+        r = criu_check_snapshot(&restore->criu, snapshot_manifest(restore->snapshot),
+                                restore->options->reporter, error);
+    if (r == 0)
         r = restore->ops->check(restore, error);
     return r < 0 ? r : fault_point("restore-check", error);
 }

@@ -194,6 +194,7 @@ int restore_request_processes(const struct restore *restore, struct criu_session
     size_t count = restore->saved->replacement_count;
     CLEANUP(free_ptr) const char **keys = allocate((count + 1) * sizeof *keys);
     const struct criu_restore request = {
+        .images = restore->images,
         .shell_job = restore->saved->shell_job,
         .tcp = restore->tcp,
         .inherited = keys,

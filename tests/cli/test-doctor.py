@@ -43,19 +43,28 @@ def findings_of(store, **environment):
 def test_doctor_knows_advisories():
     # An older CRIU, as far as the doctor can tell: what it remembers of the trial is changed.
     with Store() as store, tempfile.TemporaryDirectory() as run_directory:
-        def codes():
-            return findings_of(store, STASIS_RUN=run_directory)
+        def codes(**chosen):
+            return findings_of(store, STASIS_RUN=run_directory, **chosen)
 
-        if "criu-works" not in codes():
+        works = codes().get("criu-works")
+        if not works:
             raise Skip("no CRIU can be tried here")
+        path = works.partition(": ")[2].removesuffix(" (private copy)")
         trials = pathlib.Path(run_directory, "criu-trials")
         versions = json.loads(trials.read_text())
         for version, warned in ((40101, True), (40200, True), (40201, False), (40300, False)):
             trials.write_text(json.dumps(dict.fromkeys(versions, version)))
-            equal("criu-advisory" in codes(), warned)
+            named = codes(STASIS_CRIU=path)
+            equal([code in named for code in ("criu-works", "criu-advisory", "criu-untested")],
+                  [True, warned, version != 40201])
+        # A version that is not tested is used only if it is named.
+        if "STASIS_CRIU" not in os.environ:
+            found = codes()
+            contains(found["criu-untested"], path, "4.3.0")
+            assert "criu-works" not in found
 
 
-def test_an_old_criu_is_replaced_by_the_private_copy():
+def test_an_untested_criu_is_replaced_by_the_private_copy():
     with Store() as store, tempfile.TemporaryDirectory() as run_directory:
         def used():
             path = f"{run_directory}:{os.environ['PATH']}"
@@ -68,9 +77,10 @@ def test_an_old_criu_is_replaced_by_the_private_copy():
         in_path.symlink_to(private.removesuffix(" (private copy)"))
         equal(used().partition(": ")[2], str(in_path))
         trials = pathlib.Path(run_directory, "criu-trials")
-        trials.write_text(json.dumps({key: 31701 if key.startswith(str(in_path)) else version
-                                      for key, version in json.loads(trials.read_text()).items()}))
-        equal(used().partition(": ")[2], private)
+        for other in (31701, 40300):
+            trials.write_text(json.dumps({key: other if key.startswith(str(in_path)) else version
+                                          for key, version in json.loads(trials.read_text()).items()}))
+            equal(used().partition(": ")[2], private)
 
 
 def test_each_criu_has_a_kernel_cache(store):

@@ -183,7 +183,22 @@ def progress_file(case):
     equal(state(), (0, False, True), "after a success")
 
 
+def missing_hooks(case):
+    """Each hook in CRIU is turned off in turn (tests/root/hooks.py has the same for trees)."""
+    source = case.run(usual(case), "busybox", COUNTER)
+    source.wait_text("ready")
+    case.checkpoint_and_end(source)
+    target = case.target(usual(case), "busybox")
+    for hook in ("start", "open", "session", "socket", "forked", "threads", "detach"):
+        answer = case.product.refused("criu-hook", "restore", "one", "--container-pid", target.pid,
+                                      STASIS_FAULT=f"hook-{hook}")
+        expect(f"hook '{hook}'" in answer.errors, f"expected the name of the hook, seen {answer}")
+        equal(case.left_in_target(target), [], f"what is left without the hook {hook}")
+    case.restore(target, "one")
+
+
 def cases():
+    yield "undo: a hook in CRIU is missing", missing_hooks
     yield "undo: failures in a container of root", failures, "0"
     yield "undo: failures in a container of a user", failures, "1000"
     yield "undo: failures in a user namespace", failures, "0", True

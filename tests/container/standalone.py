@@ -494,6 +494,12 @@ def test_criu_timeout(setup):
     ended(container)
 
 
+def test_missing_hook(setup):
+    """A CRIU that does not call a hook fails its trial in the container: cold start"""
+    need_fault_points()
+    has_fallen_back(setup.pod(setup.snapshot(), env={"STASIS_FAULT": "hook-threads"}), "hook 'threads'")
+
+
 def test_termination_request(setup):
     """An end that is asked for in the middle of a restore undoes it; later the program gets it"""
     need_fault_points()

@@ -283,6 +283,9 @@ if get_option('b_sanitize') == 'none'
     executable('test-confine', 'test-confine.c', dependencies: [agent, cmocka]), suite: 'unit')
 endif
 
+test('criu-hooks', python, args: [harness, files('hooks.py')], depends: [snapshotctl, criu_inside],
+  suite: 'root', protocol: 'tap', timeout: 300)
+
 # KILL_CRIU_ROUNDS=1000 in the environment makes it longer.
 kill_criu_workload = executable('kill-criu-workload', 'kill-criu-workload.c', dependencies: threads,
   override_options: ['b_sanitize=none', 'b_coverage=false'])

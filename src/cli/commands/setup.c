@@ -51,21 +51,18 @@ static int run_script(const char *script, bool force, struct error *error)
 static int report_criu(bool json, struct error *error)
 {
     struct criu_installation found = {0};
-    unsigned version;
+    CLEANUP(free_ptr) char *version = NULL;
     int r = criu_find(&found, error);
 
     if (r < 0)
         return r;
-    version = found.version;
+    version = criu_version_text(found.version);
     if (json)
-        print_json_object(stdout, json_build("{s:{s:o, s:o, s:b}}", "criu", "path",
-                                             json_text(found.path), "version",
-                                             json_sprintf("%u.%u.%u", version / 10000,
-                                                          version / 100 % 100, version % 100),
-                                             "private", found.private_copy));
+        print_json_object(stdout,
+                          json_build("{s:{s:o, s:o, s:b}}", "criu", "path", json_text(found.path),
+                                     "version", json_text(version), "private", found.private_copy));
     else
-        (void)printf("CRIU %u.%u.%u works here: %s\n", version / 10000, version / 100 % 100,
-                     version % 100, found.path);
+        (void)printf("CRIU %s works here: %s\n", version, found.path);
     criu_installation_done(&found);
     return 0;
 }

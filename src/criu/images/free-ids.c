@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "basic/array.h"
 #include "basic/cleanup.h"
@@ -127,5 +128,29 @@ int criu_images_free_ids(int directory, pid_t end, pid_t wanted, pid_t *ret_befo
                          "The processes of the snapshot use all ids below %d, and CRIU needs some",
                          (int)end);
     *ret_before = (pid_t)before;
+    return 0;
+}
+
+int criu_images_count(int directory, uint32_t *ret_processes, uint32_t *ret_threads,
+                      struct error *error)
+{
+    CLEANUP(image_done) struct image image = IMAGE_INIT;
+    CLEANUP(image_free_process) Criu__ProcessEntry *process = NULL;
+    uint32_t processes = 0, threads = 0;
+    int more, r = image_open(directory, "pstree.img", MAGIC_TREE, &image, error);
+
+    if (r < 0)
+        return r;
+    for (; (more = image_next_process(&image, &process)) > 0; processes++) {
+        CLEANUP(free_ptr) char *memory = text_format("mm-%u.img", process->pid);
+
+        /* A process that had ended has no memory. */
+        if (faccessat(directory, memory, F_OK, 0) == 0)
+            threads += (uint32_t)process->n_threads;
+    }
+    if (more < 0)
+        return error_set(error, "criu-images", EBADMSG, "Can't decode pstree.img");
+    *ret_processes = processes;
+    *ret_threads = threads;
     return 0;
 }

@@ -106,6 +106,10 @@ int criu_images_pending_signals(int directory, pid_t pid, uint64_t *ret_mask, st
 int criu_images_free_ids(int directory, pid_t end, pid_t wanted, pid_t *ret_before,
                          struct error *error);
 
+/* Counts the processes, also those that had ended, and the threads of the others. "criu-images". */
+int criu_images_count(int directory, uint32_t *ret_processes, uint32_t *ret_threads,
+                      struct error *error);
+
 /* The highest id of a process, thread, group or session in the images. "criu-images". */
 int criu_images_highest_id(int directory, pid_t *ret_id, struct error *error);
 

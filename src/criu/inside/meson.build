@@ -3,7 +3,8 @@ changed_texts = files('core/descriptors.c', 'memory/forked-devices.c', 'core/mou
 tracee = files('core/tracee.c', 'guard/undo-log.c')
 companion = files('quirks/companion.c', 'core/threads.c')
 criu_inside_sources = [files(
-  'core/bulk.c', 'core/calls.c', 'core/files.c', 'core/inside.c', 'core/kernel-cache.c',
+  'core/bulk.c', 'core/calls.c', 'core/files.c', 'core/hooks.c',
+  'core/inside.c', 'core/kernel-cache.c',
   'core/labels.c', 'core/losses.c', 'core/plugins.c', 'core/ptrace.c', 'core/records.c',
   'core/syscalls.c',
   'memory/amx.c', 'memory/fork-pool.c', 'memory/pagemap.c', 'memory/reserve.c',

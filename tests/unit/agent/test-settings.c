@@ -101,6 +101,7 @@ static void test_snapshot_file(void **state)
                 "  manageCgroupsMode: soft\n"
                 "  libDir: ~\n"
                 "  skipInFlight: no\n"
+                "  untestedPath: /opt/criu\n"
                 "protocols: {standalone: false}\n",
                 &settings);
     assert_true(settings.pod_mount);
@@ -113,6 +114,7 @@ static void test_snapshot_file(void **state)
     assert_true(settings.append_output);
     assert_int_equal(settings.tcp, TCP_CLOSE);
     assert_false(settings.skip_in_flight);
+    assert_string_equal(settings.untested_criu, "/opt/criu");
     assert_false(settings.protocols[PROTOCOL_STANDALONE]);
     agent_settings_done(&settings);
 }

@@ -11,6 +11,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -20,6 +21,7 @@
 #include "basic/ipc.h"
 #include "basic/text.h"
 #include "criu-rpc.pb-c.h"
+#include "criu/inside/core/hooks.h"
 #include "criu/launch.h"
 #include "criu/session.h"
 
@@ -82,10 +84,11 @@ static int be_hanging_criu(void *context)
 static struct criu_session *start_dump(child_function *criu, pid_t *ret_child)
 {
     static const struct criu_dump dump = {.pid = 1};
+    static const struct hook_page hooks = {.fired = {[HOOK_START] = 1, [HOOK_OPEN] = 1}};
     CLEANUP(close_fd) int sender = -1, receiver = -1, far = -1;
     struct criu_session_options options = {.work_directory = -1, .watch = -1};
     struct criu_session *session;
-    int own[2];
+    int own[3];
 
     assert_int_equal(ipc_pair(&sender, &receiver), 0);
     assert_int_equal(ipc_pair(&own[0], &far), 0);
@@ -93,7 +96,10 @@ static struct criu_session *start_dump(child_function *criu, pid_t *ret_child)
     assert_true(*ret_child > 0);
     own[1] = (int)syscall(SYS_pidfd_open, *ret_child, 0);
     assert_true(own[1] >= 0);
-    assert_int_equal(ipc_send(sender, "", 1, own, 2), 0);
+    own[2] = memfd_create("hooks", MFD_CLOEXEC);
+    assert_int_equal(write(own[2], &hooks, sizeof hooks), sizeof hooks);
+    assert_int_equal(ipc_send(sender, "", 1, own, 3), 0);
+    close_fd(&own[2]);
     close_fd(&own[0]);
     close_fd(&own[1]);
     assert_int_equal(criu_session_open(receiver, &options, &session, NULL), 0);

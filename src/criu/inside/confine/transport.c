@@ -13,6 +13,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "criu/inside/memory/forked-devices.h"
 #include "criu/inside/quirks/unix-queues.h"
@@ -85,7 +86,8 @@ int transport_before_bind(int fd, const struct sockaddr *address, socklen_t leng
 {
     if (is_store_socket(address, length))
         return drop_everything(fd);
-    return is_transport_socket(address, length) ? drop_without_secret(fd) : 0;
+    return is_transport_socket(address, length) && hook_fire(HOOK_SOCKET) ? drop_without_secret(fd)
+                                                                          : 0;
 }
 
 int transport_after_connect(int fd, const struct sockaddr *address, socklen_t length)

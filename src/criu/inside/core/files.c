@@ -28,6 +28,7 @@
 #include "criu/inside/confine/rights.h"
 #include "criu/inside/core/bulk.h"
 #include "criu/inside/core/descriptors.h"
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "criu/inside/core/kernel-cache.h"
 #include "criu/inside/core/mount-lines.h"
@@ -145,6 +146,8 @@ EXPORTED int openat64(int directory, const char *path, int flags, ...)
     va_start(arguments, flags);
     mode = read_mode(flags, arguments);
     va_end(arguments);
+    if (!hook_fire(HOOK_OPEN))
+        return raw_open(directory, path, flags, mode);
     if (bulk_has(path, flags))
         return bulk_make(path, flags);
     return open_for_criu(directory, path, flags, mode);

@@ -5,9 +5,14 @@
  * asks for its first request. So CRIU never reads or runs anything of the container
  * (/etc/ld.so.preload, /etc/criu/default.conf, iptables), and nothing has to be mounted there.
  *
- * This file takes CRIU into the container. The others of this folder replace functions of the C
- * library that CRIU calls (files.c, names.c, syscalls.c, ptrace.c and more), where CRIU would fail
- * there, trust data of the container, or lose state that it does not know.
+ * This file takes CRIU into the container. The others replace functions of the C library that CRIU
+ * calls, where CRIU would fail there, trust data of the container, or lose state:
+ *
+ *   core/     these functions, and what all parts share
+ *   memory/   memory and devices that Stasis saves itself, or that CRIU can't map
+ *   confine/  keeps hostile snapshots and neighbours from using CRIU's rights
+ *   guard/    lets processes survive a CRIU that is killed
+ *   quirks/   gaps of CRIU; each part names the last version that was seen to need it
  */
 
 /* With it the C library's headers define recv() themselves, inline. */
@@ -36,6 +41,7 @@
 #include "criu/inside/confine/rights.h"
 #include "criu/inside/core/bulk.h"
 #include "criu/inside/core/descriptors.h"
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "criu/inside/core/kernel-cache.h"
 #include "criu/inside/core/labels.h"
@@ -171,6 +177,7 @@ static void go_inside(void)
     /* Only root of that namespace can create files in the work directory. */
     fork_pool_begin(CRIU_IMAGES_FD, CRIU_WORK_FD);
     rights_reduce();
+    hooks_begin();
 }
 
 /* Programs that CRIU starts must not have this library. A program that starts CRIU, such as a
@@ -185,7 +192,7 @@ EXPORTED ssize_t recv(int fd, void *data, size_t size, int flags)
 {
     /* CRIU receives its requests by this function. Before the first one it has read its
      * configuration and done nothing else: the moment to enter the container. */
-    if (fd == CRIU_SOCKET_FD)
+    if (fd == CRIU_SOCKET_FD && hook_fire(HOOK_START))
         go_inside();
     return syscall(SYS_recvfrom, fd, data, size, flags, NULL, NULL);
 }

@@ -33,6 +33,9 @@
 /* Number of a descriptor of the memory that CRIU shares with its guard (undo-log.h). */
 #define INSIDE_UNDO_LOG_VARIABLE "STASIS_UNDO_LOG_FD"
 
+/* Number of a descriptor of the memory in which hooks are counted (hooks.h). */
+#define INSIDE_HOOKS_VARIABLE "STASIS_HOOKS_FD"
+
 /* Marks a function that CRIU calls instead of the C library's. */
 #define EXPORTED __attribute__((visibility("default")))
 

@@ -17,6 +17,7 @@
 
 #include "criu/inside/confine/deferred-state.h"
 #include "criu/inside/confine/injected.h"
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "criu/inside/guard/breakpoints.h"
 #include "criu/inside/guard/undo-log.h"
@@ -44,11 +45,12 @@ static int finish_restored_threads(long request, pid_t thread)
             if (!threads)
                 _exit(INSIDE_FAILED);
         }
-        threads[count++] = thread;
+        if (hook_fire(HOOK_THREADS))
+            threads[count++] = thread;
     }
     /* All threads are finished before the first detach: from then on a process runs, and may change
      * memory that it shares with others. */
-    if (request != PTRACE_DETACH)
+    if (request != PTRACE_DETACH || !hook_fire(HOOK_DETACH))
         return 0;
     for (size_t i = count; r == 0 && i-- > 0;) {
         r = deferred_state_restore(threads[i]);

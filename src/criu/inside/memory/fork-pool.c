@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "criu/inside/core/records.h"
 
@@ -221,7 +222,7 @@ static size_t find_first_pool_step(uint32_t process)
 EXPORTED pid_t getpgrp(void)
 {
     uint32_t process = (uint32_t)getpid();
-    size_t first = find_first_pool_step(process);
+    size_t first = hook_fire(HOOK_FORKED) ? find_first_pool_step(process) : pool.step_count;
 
     while (first < pool.step_count && pool.steps[first].process == process) {
         size_t end = first + 1;

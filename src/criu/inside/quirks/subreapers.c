@@ -7,6 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "criu/inside/core/hooks.h"
 #include "criu/inside/core/inside.h"
 #include "criu/inside/core/labels.h"
 #include "criu/inside/core/records.h"
@@ -31,16 +32,22 @@ static void become_subreaper(void)
 
 /* Each process that CRIU creates calls setsid() or getsid() first, to get into its session. So both
  * are places to set the flag early, and to prepare its labels. */
-EXPORTED pid_t setsid(void)
+static void prepare_new_process(void)
 {
+    if (!hook_fire(HOOK_SESSION))
+        return;
     become_subreaper();
     labels_prepare_process();
+}
+
+EXPORTED pid_t setsid(void)
+{
+    prepare_new_process();
     return (pid_t)syscall(SYS_setsid);
 }
 
 EXPORTED pid_t getsid(pid_t pid)
 {
-    become_subreaper();
-    labels_prepare_process();
+    prepare_new_process();
     return (pid_t)syscall(SYS_getsid, pid);
 }
