@@ -2,7 +2,10 @@
 #include "basic/leaf.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
+#include <sys/prctl.h>
+#include <unistd.h>
 
 #include "basic/child.h"
 #include "basic/cleanup.h"
@@ -82,4 +85,37 @@ void leaf_abandon(struct leaf *leaf)
     if (leaf->pid > 0 && kill(leaf->pid, SIGKILL) == 0)
         (void)child_wait(leaf->pid, ABANDON_MSEC, NULL);
     leaf->pid = -1;
+}
+
+void leaf_isolate(int *socket, const char *name)
+{
+    static const int ignored[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGPIPE, SIGTTOU, SIGTTIN};
+    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+    sigset_t none;
+
+    if (null >= 0) {
+        (void)dup2(null, STDIN_FILENO);
+        (void)dup2(null, STDOUT_FILENO);
+    }
+    /* With the lowest number for the socket, one call closes all other descriptors. */
+    if (*socket != STDERR_FILENO + 1) {
+        (void)dup3(*socket, STDERR_FILENO + 1, O_CLOEXEC);
+        *socket = STDERR_FILENO + 1;
+    }
+    (void)close_range(STDERR_FILENO + 2, ~0U, 0);
+    /* The process was forked and not executed, so it has the handlers and the mask of its owner. */
+    for (int i = 1; i < NSIG; i++)
+        (void)signal(i, SIG_DFL);
+    for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++)
+        (void)signal(ignored[i], SIG_IGN);
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    interrupt_forget();
+    (void)prctl(PR_SET_NAME, name);
+    /* The inherited working directory would keep its file system from being unmounted. A failure
+     * does no other harm. */
+    if (chdir("/") < 0)
+        errno = 0;
+    /* The variable would hide GPUs that the other processes use. */
+    (void)unsetenv("CUDA_VISIBLE_DEVICES");
 }

@@ -38,3 +38,8 @@ void leaf_done(struct leaf *leaf);
  * If it does not end at once, it is not reaped. Such a child has to close the descriptors that it
  * has inherited (fd_close_others()), or they stay open until the disk responds. */
 void leaf_abandon(struct leaf *leaf);
+
+/* Prepares a process that outlives its owner's terminal. Closes all descriptors but the standard
+ * ones and `*socket`, which may get another number. Resets all signals to their default, and
+ * ignores those that users send to end a program. */
+void leaf_isolate(int *socket, const char *name);

@@ -9,7 +9,6 @@
 #include "basic/cleanup.h"
 #include "basic/file.h"
 #include "basic/ipc.h"
-#include "cuda/worker/leaf.h"
 
 enum { SETTING_MAXIMUM = 256, CHANGE_MSEC = 10000 };
 
@@ -26,7 +25,7 @@ static int change_setting(int socket, void *context)
     const char *path = context;
     char byte;
 
-    worker_isolate(&socket, "stasis-pages");
+    leaf_isolate(&socket, "stasis-pages");
     if (write_setting(path, "always") < 0)
         return 0;
     (void)ipc_send(socket, "", 1, NULL, 0);

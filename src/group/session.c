@@ -97,7 +97,7 @@ static int guard_membership(int socket, void *context)
     const struct group *group = context;
     int owner;
 
-    worker_isolate(&socket, "stasis-group");
+    leaf_isolate(&socket, "stasis-group");
     owner = pidfd_of(group->owner);
     if (owner >= 0)
         (void)fd_wait(owner, POLLIN, -1);

@@ -506,7 +506,7 @@ int broker_serve(int socket, void *context)
                             .keeper = LEAF_INIT};
     const pid_t *owner = context;
 
-    worker_isolate(&socket, "stasis-broker");
+    leaf_isolate(&socket, "stasis-broker");
     device_leaves_init(&broker.leaves);
     broker.owner = socket;
     broker.owner_pid = *owner;

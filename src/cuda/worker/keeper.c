@@ -42,7 +42,7 @@ static int keeper_serve(int socket, void *context)
     struct worker_request request;
     struct pollfd owner;
 
-    worker_isolate(&socket, "stasis-keeper");
+    leaf_isolate(&socket, "stasis-keeper");
     /* A program that reads the owner's output until its end must not wait for this process.
      * Standard input is /dev/null by now. */
     (void)dup2(STDIN_FILENO, STDERR_FILENO);

@@ -12,11 +12,6 @@
 /* The main function of a leaf. It returns when the broker has ended. `context`: unused. */
 int device_leaf_serve(int socket, void *context);
 
-/* Prepares a process that outlives its owner's terminal. Closes all descriptors but the standard
- * ones and `*socket`, which may get another number. Resets all signals to their default, and
- * ignores those that users send to end a program. */
-void worker_isolate(int *socket, const char *name);
-
 struct device_leaf {
     unsigned path, gpu; /* path and GPU of its processes */
     struct leaf process;
