@@ -412,7 +412,7 @@ def main():
     parser.add_argument("--attach", help="a cluster that is up, and stays")
     parser.add_argument("--json", help="a file for the numbers")
     options = parser.parse_args()
-    options.binary = pathlib.Path(options.bin, "src/agent/snapshot-agent").resolve()
+    options.binary = pathlib.Path(options.bin, "src/programs/agent/snapshot-agent").resolve()
     with tempfile.TemporaryDirectory(prefix="stasis-bench.", dir="/var/tmp") as scratch:
         scratch = pathlib.Path(scratch)
         scratch.chmod(0o755)

@@ -105,7 +105,7 @@ def by_hand(containerd, image, command, criu):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--snapshotctl", default=HERE.parent / "build/src/cli/snapshotctl")
+    parser.add_argument("--snapshotctl", default=HERE.parent / "build/src/programs/snapshotctl/snapshotctl")
     parser.add_argument("--rounds", type=int, default=21)
     options = parser.parse_args()
     criu = pathlib.Path.home() / ".cache/stasis/criu/criu"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * How long a thread of a stopped process takes to map 4 GiB with MAP_POPULATE, as the CUDA driver
- * does for its copy of device memory: alone, and with help (cuda/prefault.h). Needs no GPU. As
- * root.
+ * does for its copy of device memory: alone, and with help (host/gpu/driver/prefault.h). Needs no
+ * GPU. As root.
  */
 #include <pthread.h>
 #include <stdio.h>
@@ -10,10 +10,10 @@
 #include <sys/ptrace.h>
 #include <sys/wait.h>
 
-#include "basic/clock.h"
-#include "basic/ipc.h"
-#include "cuda/huge-pages.h"
-#include "cuda/prefault.h"
+#include "base/basic/clock.h"
+#include "base/basic/ipc.h"
+#include "host/gpu/driver/huge-pages.h"
+#include "host/gpu/driver/prefault.h"
 
 #define SIZE ((size_t)4 << 30)
 

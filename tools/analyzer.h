@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tools/tidy includes this before every file that clang-tidy analyses, except basic/error.c.
+ * tools/tidy includes this before every file that clang-tidy analyses, except base/basic/error.c.
  *
  * The analyzer sees one source file at a time. So it assumes that errno may be 0 after a failure,
  * and that error_set() may return 0. It would then follow paths on which a function has failed and
@@ -14,7 +14,7 @@
 
 #include <errno.h>
 
-#include "../src/basic/error.h"
+#include "../src/base/basic/error.h"
 
 int errno_is_enoent(void);
 

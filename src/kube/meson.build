@@ -1,6 +1,9 @@
-kube_lib = static_library('kube', 'cache.c', 'call.c', 'client.c', 'config.c', 'config-find.c', 'controller.c', 'credential-plugin.c', 'errors.c',
-  'events.c', 'hash.c', 'kubeconfig.c', 'lease.c', 'object.c', 'patch.c', 'program.c', 'queue.c', 'reflector.c', 'reported.c', 'settings-file.c', 'update.c',
-  'watch-event.c', 'yaml-scalar.c', 'yaml-tree.c', 'yaml-write.c',
+kube_lib = static_library('kube', 'controller/cache.c', 'client/call.c', 'client/client.c', 'client/config.c',
+  'client/config-find.c', 'controller/controller.c', 'client/credential-plugin.c', 'client/errors.c',
+  'controller/events.c', 'controller/hash.c', 'client/kubeconfig.c', 'controller/lease.c', 'client/object.c',
+  'client/patch.c', 'client/program.c', 'controller/queue.c', 'controller/reflector.c', 'controller/reported.c',
+  'client/settings-file.c', 'client/update.c',
+  'controller/watch-event.c', 'client/yaml-scalar.c', 'client/yaml-tree.c', 'client/yaml-write.c',
   include_directories: source_dir, dependencies: [basic, loop, http, jansson, xxhash, yaml])
 kube = declare_dependency(link_with: kube_lib, include_directories: source_dir,
   dependencies: [basic, loop, http, jansson, xxhash, yaml])

@@ -10,7 +10,7 @@ import tempfile
 
 from harness import program
 
-PROGRAM = program("src/cli/snapshotctl")
+PROGRAM = program("src/programs/snapshotctl/snapshotctl")
 MAKE_SNAPSHOT = program("tests/cli/make-snapshot")
 
 MANIFEST = {

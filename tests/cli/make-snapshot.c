@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/file.h"
-#include "bulk/writer.h"
-#include "snapshot/writer.h"
-#include "store/store.h"
+#include "base/basic/file.h"
+#include "data/bulk/writer.h"
+#include "data/snapshot/writer.h"
+#include "data/store/store.h"
 
 static int write_file(int directory, const char *name, long size)
 {

@@ -102,7 +102,7 @@ def test_memory(folder, address):
     settings = folder / "settings"
     port = 20000 + os.getpid() % 20000
     settings.write_text(f'listenAddr: "127.0.0.1:{port}"\n')
-    process = subprocess.Popen([program("src/operator/snapshot-operator"), "--config", settings],
+    process = subprocess.Popen([program("src/programs/operator/snapshot-operator"), "--config", settings],
                                env={**os.environ, "KUBECONFIG": str(config)})
 
     def knows_all():

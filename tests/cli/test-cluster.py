@@ -16,7 +16,7 @@ import pytest
 from harness import Skip, contains, equal, program, read, wait_until
 from harness.json_server import JsonHandler
 
-PROGRAM = program("src/cli/snapshotctl")
+PROGRAM = program("src/programs/snapshotctl/snapshotctl")
 STATUS = "nvidia.com/snapshot-checkpoint-status"
 POD_OF_JOB = "/api/v1/namespaces/usual/pods/worker-checkpoint-x"
 BEHIND_PROXY = "http://api.invalid"

@@ -18,7 +18,7 @@ both = pytest.mark.parametrize("name", [AGENT, OPERATOR])
 
 
 def start(name, *arguments):
-    return subprocess.run([program(f"src/{FOLDERS[name]}/{name}"), *arguments], capture_output=True,
+    return subprocess.run([program(f"src/programs/{FOLDERS[name]}/{name}"), *arguments], capture_output=True,
                           text=True, check=False, timeout=60)
 
 
@@ -96,14 +96,14 @@ def test_the_removal_of_finalizers(folder, kind, own):
     for namespace, listed in (("n", f"/namespaces/n/{kind}"), ("", f"/{kind}"),
                               ("other", "")):
         server.listed, server.patches = listed, {}
-        done = subprocess.run([program("src/operator/snapshot-operator"), "--remove-finalizers", namespace],
+        done = subprocess.run([program("src/programs/operator/snapshot-operator"), "--remove-finalizers", namespace],
                               env={**os.environ, "KUBECONFIG": str(config)}, capture_output=True, text=True,
                               check=False, timeout=60)
         equal((done.returncode, done.stderr), (0, ""), namespace)
         equal(server.patches, {f"n/{kind}/c0": [], f"n/{kind}/c3": ["another"]}
               if listed else {}, namespace)
     server.shutdown()
-    done = subprocess.run([program("src/operator/snapshot-operator"), "--remove-finalizers", ""],
+    done = subprocess.run([program("src/programs/operator/snapshot-operator"), "--remove-finalizers", ""],
                           env={**os.environ, "KUBECONFIG": "/nonexistent"}, capture_output=True, text=True,
                           check=False, timeout=60)
     equal(done.returncode, 1, "without a cluster")

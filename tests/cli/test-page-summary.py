@@ -5,7 +5,7 @@ import subprocess
 
 from harness import contains, program
 
-PROGRAM = program("src/cli/snapshotctl")
+PROGRAM = program("src/programs/snapshotctl/snapshotctl")
 MAKE_SNAPSHOT = program("tests/cli/make-snapshot")
 
 

@@ -13,7 +13,7 @@ from command_line import PROGRAM, Store, run
 
 from harness import Skip, contains, equal, program
 
-MANUAL = program("src/cli/snapshotctl.1")
+MANUAL = program("src/programs/snapshotctl/snapshotctl.1")
 
 
 @pytest.fixture(name="store")

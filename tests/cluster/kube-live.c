@@ -13,12 +13,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/text.h"
-#include "kube/events.h"
-#include "kube/lease.h"
-#include "kube/object.h"
-#include "kube/reflector.h"
-#include "kube/update.h"
+#include "base/basic/text.h"
+#include "kube/client/object.h"
+#include "kube/client/update.h"
+#include "kube/controller/events.h"
+#include "kube/controller/lease.h"
+#include "kube/controller/reflector.h"
 
 struct live {
     struct loop *loop;

@@ -102,7 +102,7 @@ def test_first_hour(cluster):
     printed = ""
     for title in ("Save and restore a pod", "Save a Deployment", "Look at the snapshots, and clean up"):
         for line in pages.commands_of("first-hour-cluster.md", title):
-            line = line.removeprefix("tools/cluster enter ").replace("build/src/cli/", "")
+            line = line.removeprefix("tools/cluster enter ").replace("build/src/programs/snapshotctl/", "")
             if line.startswith("snapshotctl"):
                 line = f"{product.SOURCE}/tools/cluster --name {cluster.title} enter {line}"
             if "delete namespace" in line:

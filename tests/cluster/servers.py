@@ -15,7 +15,8 @@ from api import wait_until
 NAMESPACE = "team"
 AGENT_NAMESPACE = "stasis"
 PORT = 8080
-SNAPSHOTCTL = os.path.abspath(os.environ.get("SNAPSHOTCTL", product.SOURCE / "build/src/cli/snapshotctl"))
+SNAPSHOTCTL = os.path.abspath(os.environ.get("SNAPSHOTCTL",
+                                             product.SOURCE / "build/src/programs/snapshotctl/snapshotctl"))
 
 
 def install(cluster, **values):

@@ -26,7 +26,7 @@ from restores import TRACED, expect_cold, expect_restored, model_of  # noqa: E40
 from load import Load  # noqa: E402
 from watch import Watch  # noqa: E402
 
-PROGRAM = pathlib.Path(os.environ.get("SNAPSHOTCTL", product.SOURCE / "build/src/cli/snapshotctl"))
+PROGRAM = pathlib.Path(os.environ.get("SNAPSHOTCTL", product.SOURCE / "build/src/programs/snapshotctl/snapshotctl"))
 
 
 def start(cluster, *words, manifest=None):

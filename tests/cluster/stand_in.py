@@ -38,7 +38,7 @@ def build(folder):
 @functools.cache
 def directory():
     """With lib*.so.1 and cuda-server."""
-    sources = [*sorted(FAKE.iterdir()), SERVER, SOURCE / "src/cuda/driver-abi.h",
+    sources = [*sorted(FAKE.iterdir()), SERVER, SOURCE / "src/host/gpu/driver/driver-abi.h",
                SOURCE / "tests/cuda/must.h", pathlib.Path(__file__)]
     key = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:12]
     folder = images.cache_directory() / f"stand-in-{key}"

@@ -4,7 +4,7 @@
 API server are killed at any moment: no source is lost, every snapshot is whole, nothing is left. TAP.
 
   torture.py [--cycles 200] [--pods 20] [--minutes N] [--seed 1] [--images DIR]
-             --program build/src/cli/snapshotctl
+             --program build/src/programs/snapshotctl/snapshotctl
 
 A cycle is one source that is saved by its agent and one unprivileged pod that goes on from there.
 """
@@ -32,7 +32,7 @@ from report import Report  # noqa: E402
 from trouble import JOURNAL, Trouble, agent_processes, pod_of_process  # noqa: E402
 
 LOOK_SECONDS = 1
-# To the API server, by an agent that has had something to tell (src/http/client.c).
+# To the API server, by an agent that has had something to tell (src/base/http/client.c).
 CONNECTIONS_KEPT = 8
 NEWS_SECONDS = 60
 TOOLS = ("criu", "nsrestore", "snapshot-agent", "snapshotctl", "runc")

@@ -12,7 +12,7 @@ import machine
 from harness import SOURCE, equal, program
 from harness.processes import free_port
 
-AGENT = program("src/agent/snapshot-agent")
+AGENT = program("src/programs/agent/snapshot-agent")
 SETTINGS = SOURCE / "deploy/systemd/agent.yaml"
 
 

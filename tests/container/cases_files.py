@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files that a restore brings into a target whose first process is a plain user: he gets what he could
-have made there himself. tests/unit/state/test-others-write.c is about who else writes there."""
+have made there himself. tests/unit/host/state/test-others-write.c is about who else writes there."""
 import contextlib
 import hashlib
 import os

@@ -21,13 +21,13 @@ from agent_setup import AgentSetup
 
 from harness import SOURCE, Skip, contains, equal, program, tree
 
-SNAPSHOTCTL, BUILD = program("src/cli/snapshotctl"), program("")
+SNAPSHOTCTL, BUILD = program("src/programs/snapshotctl/snapshotctl"), program("")
 WORKLOAD, FAKE = program("tests/cuda/cuda-workload"), program("tests/lib/fake-cuda")
 ODD_WORKLOAD = program("tests/cuda/cuda-odd-workload")
-ENTRYPOINT = program("src/entrypoint/restore-entrypoint")
+ENTRYPOINT = program("src/programs/entrypoint/restore-entrypoint")
 MAKE_BUNDLE = SOURCE / "tools/make-bundle"
 # Only made for x86-64.
-LIBRARY = program("src/gpumem/libstasis-gpumem.so") if platform.machine() == "x86_64" else None
+LIBRARY = program("src/host/gpu/memory/libstasis-gpumem.so") if platform.machine() == "x86_64" else None
 LARGE_FILE = 48 << 20
 PRELOADED = {"LD_PRELOAD": "/opt/share/" + pathlib.Path(LIBRARY).name} if LIBRARY else None
 LIBRARIES = [path for path in ("/lib", "/lib64", "/usr/lib", "/usr/lib64") if os.path.isdir(path)]
@@ -381,7 +381,7 @@ def test_preloaded_by_a_pod(setup):
 
     brought = empty_volume("/snapshot-entrypoint")
     agent = [(path, "/usr/local/libexec/stasis/" + pathlib.Path(path).name, "bind,ro")
-             for path in (LIBRARY, ENTRYPOINT, program("src/entrypoint/restore-hook.so"))]
+             for path in (LIBRARY, ENTRYPOINT, program("src/programs/entrypoint/restore-hook.so"))]
     setup.run_once([brought, *agent], bring, "65534:65534")
     # The pod names no command, and its image preloads a library of its own.
     source = setup.workload(env={**variables, "LD_PRELOAD": "libm.so.6"}, more_mounts=[*control(), brought],

@@ -11,8 +11,8 @@ import pytest
 
 from harness import Skip, contains, equal, program
 
-SNAPSHOTCTL = program("src/cli/snapshotctl")
-ENTRYPOINT = program("src/entrypoint/restore-entrypoint")
+SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
+ENTRYPOINT = program("src/programs/entrypoint/restore-entrypoint")
 NAMES = ("restore-entrypoint", "smart-entrypoint", "smart-entrypoint.sh")
 # It says what it hears, and ends when told to.
 PROGRAM = """

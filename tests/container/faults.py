@@ -33,7 +33,7 @@ from fault_containers import SETTLE_TIMEOUT, Captured, Setup, Target, answer_of 
 from fault_tools import kill, tree_of  # noqa: E402
 from harness import Failure, Report, alive, check, wait_until  # noqa: E402
 
-POINTS = HERE.parents[1] / "src/basic/fault-points.def"
+POINTS = HERE.parents[1] / "src/base/basic/fault-points.def"
 EXIT_DAMAGED = 4
 HOWS = ("fail", "kill")
 # Of a container that is captured: those that a capture passes with --leave-running, and without.
@@ -583,7 +583,7 @@ def main():
                         default=HERE.parents[1] / "build")
     parser.add_argument("--only", help="a regular expression for the names of cases")
     settings = parser.parse_args()
-    settings.snapshotctl = str(settings.build / "src/cli/snapshotctl")
+    settings.snapshotctl = str(settings.build / "src/programs/snapshotctl/snapshotctl")
     try:
         with bed.Bed() as here:
             settings.directory = str(here.directory / "places")

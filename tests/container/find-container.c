@@ -4,8 +4,8 @@
  *        find-container --files [--state-directory DIR] TEXT
  *        find-container --cri [--endpoint SOCKET] [--timeout MSEC]
  *
- * Prints what src/container finds, a JSON object a line; errors are objects, too. With --cri one
- * connection serves commands from standard input: "version", "list", "find TEXT".
+ * Prints what src/host/container finds, a JSON object a line; errors are objects, too. With --cri
+ * one connection serves commands from standard input: "version", "list", "find TEXT".
  */
 #include <getopt.h>
 #include <jansson.h>
@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "container/runtime.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "host/container/runtime.h"
 
 DEFINE_CLEANUP(free_runtime, struct runtime *, runtime_free)
 

@@ -36,7 +36,7 @@ def expect_flips_found(case):
 
 
 def test_flips(here):
-    work = lab.Lab(here, types.SimpleNamespace(snapshotctl=program("src/cli/snapshotctl")))
+    work = lab.Lab(here, types.SimpleNamespace(snapshotctl=program("src/programs/snapshotctl/snapshotctl")))
     case = lab.Case(work, "flips")
     try:
         expect_flips_found(case)

@@ -8,7 +8,7 @@ from agent_setup import AgentSetup
 
 from harness import contains, equal, program
 
-SNAPSHOTCTL = program("src/cli/snapshotctl")
+SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
 
 
 @pytest.fixture(name="setup", scope="module")

@@ -244,7 +244,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--build", type=pathlib.Path, default=HERE.parents[1] / "build")
     settings = parser.parse_args()
-    settings.snapshotctl = str(settings.build / "src/cli/snapshotctl")
+    settings.snapshotctl = str(settings.build / "src/programs/snapshotctl/snapshotctl")
     with bed.Bed() as here:
         settings.directory = str(here.directory / "places")
         os.mkdir(settings.directory)

@@ -19,7 +19,7 @@ from harness import SOURCE, contains, equal, program
 sys.path.append(str(SOURCE / "tests/root"))
 from fault_tools import state_of_task, tree_of  # noqa: E402
 
-SNAPSHOTCTL = program("src/cli/snapshotctl")
+SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
 TRACER = (pathlib.Path(__file__).parent / "inside/tracer.py").read_text(encoding="utf-8")
 ROUNDS = 8
 

@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <sys/file.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "restore/container/restore.h"
-#include "store/store.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "data/store/store.h"
+#include "operations/restore/container/restore.h"
 
 int main(int argc, char **argv)
 {

@@ -15,7 +15,7 @@ import pytest
 
 from harness import SOURCE, Skip, contains, equal, program
 
-SNAPSHOTCTL, BUILD = program("src/cli/snapshotctl"), program("")
+SNAPSHOTCTL, BUILD = program("src/programs/snapshotctl/snapshotctl"), program("")
 MAKE_BUNDLE, EXAMPLES = SOURCE / "tools/make-bundle", SOURCE / "examples/workload"
 BUNDLE = "/usr/local/lib/stasis"
 SMART = f"{BUNDLE}/libexec/smart-entrypoint.sh"

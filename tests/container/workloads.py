@@ -84,7 +84,7 @@ def expect_nothing_left(directory):
 def parse_arguments():
     build = pathlib.Path(__file__).resolve().parents[2] / "build"
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--snapshotctl", default=str(build / "src/cli/snapshotctl"))
+    parser.add_argument("--snapshotctl", default=str(build / "src/programs/snapshotctl/snapshotctl"))
     parser.add_argument("--workload", default=str(build / "tests/root/workloads/workload-static"))
     parser.add_argument("--only", action="append", metavar="PATTERN", help="names of cases")
     parser.add_argument("--list", action="store_true", help="print the names of the cases")

@@ -22,7 +22,7 @@ from support import status_field
 from harness import Failure, alive, check, tree, wait_until
 
 pytestmark = pytest.mark.fake_only
-POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
+POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/base/basic/fault-points.def"
 
 
 # Failures of a capture

@@ -66,7 +66,7 @@ def types_with_handles(header):
 
 def rows():
     """(name of a function, its member, its type)"""
-    table = (SOURCE / "src/gpumem/driver-functions.def").read_text()
+    table = (SOURCE / "src/host/gpu/memory/driver-functions.def").read_text()
     return re.findall(r"^FUNCTION\((\w+), (\w+),\s+(\w+),", table, re.MULTILINE)
 
 
@@ -75,7 +75,7 @@ def members():
 
 
 def replaced():
-    table = (SOURCE / "src/gpumem/preload/functions.c").read_text()
+    table = (SOURCE / "src/host/gpu/preload/functions.c").read_text()
     return {members()[member] for member in re.findall(r"^ +REPLACE\((\w+),", table, re.MULTILINE)}
 
 
@@ -95,7 +95,7 @@ def test_each_function_is_replaced_or_listed(header):
 
 def test_names_and_parameters_are_those_of_the_header(header):
     functions, names = functions_of(header), members()
-    ours = "".join((SOURCE / f"src/cuda/{name}-abi.h").read_text() for name in ("driver", "memory"))
+    ours = "".join((SOURCE / f"src/host/gpu/driver/{name}-abi.h").read_text() for name in ("driver", "memory"))
     parameters = dict(re.findall(r"typedef stasis_cu_result\s+(\w+)\(([^;]*)\);", ours))
     counts = {name: count_parameters(parameters[f"stasis_cu_{kind}"]) for name, _, kind in rows()}
     assert set(counts) == set(names.values())

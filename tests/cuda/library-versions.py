@@ -9,7 +9,7 @@ OLDEST = (2, 25)
 
 def test_versions():
     """needs no glibc newer than 2.25"""
-    needs = run("readelf", "--version-info", "--wide", program("src/gpumem/libstasis-gpumem.so")).stdout
+    needs = run("readelf", "--version-info", "--wide", program("src/host/gpu/memory/libstasis-gpumem.so")).stdout
     versions = {tuple(map(int, version.split("."))) for version in re.findall(r"GLIBC_([\d.]+)", needs)}
     assert versions, needs
     assert not [version for version in versions if version > OLDEST], versions

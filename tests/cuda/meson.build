@@ -45,7 +45,7 @@ if host_machine.cpu_family() == 'x86_64'
     protocol: 'tap', timeout: 660)
 endif
 
-# Where the preload library is (src/gpumem/).
+# Where the preload library is (src/host/gpu/memory/).
 if host_machine.cpu_family() == 'x86_64'
 foreach name : ['direct', 'direct-faults', 'unchanged', 'gpu-worker']
   test('cuda-' + name, python, args: [harness, files(name + '.py')], protocol: 'tap', timeout: 900,
@@ -80,5 +80,6 @@ endif
 
 test('cuda-containers', python,
   args: [harness, files('../container/cuda.py')],
-  depends: [snapshotctl, snapshot_agent, cuda_odd_workload, cuda_workload, restore_entrypoint, workload_static, gpumem_preload, container_restore, criu_inside, nsrestore, stasis_plugin, fake_cuda, fake_nvml],
+  depends: [snapshotctl, snapshot_agent, cuda_odd_workload, cuda_workload, restore_entrypoint, workload_static,
+  gpumem_preload, container_restore, criu_inside, nsrestore, stasis_plugin, fake_cuda, fake_nvml],
   suite: ['container', 'core'], protocol: 'tap', timeout: 600)

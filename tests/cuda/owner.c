@@ -12,14 +12,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
-#include "cuda/devices.h"
-#include "cuda/state.h"
-#include "cuda/worker/group.h"
-#include "gpumem/storage.h"
-#include "protocol/broker.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "base/protocol/broker.h"
+#include "host/gpu/driver/devices.h"
+#include "host/gpu/driver/state.h"
+#include "host/gpu/memory/storage.h"
+#include "host/gpu/worker/group.h"
 #include "second-path.h"
 
 enum { NUMBERS_MAX = 128 };

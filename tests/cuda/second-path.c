@@ -10,10 +10,10 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
-#include "cuda/device-path.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "host/gpu/driver/device-path.h"
 
 enum { PIDS_MAX = 16 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A second way for device memory beside "staged" (cuda/device-path.h), for tests: a tree can have
- * processes of both, with a leaf each. */
+/* A second way for device memory beside "staged" (host/gpu/driver/device-path.h), for tests: a tree
+ * can have processes of both, with a leaf each. */
 #pragma once
 
 #include <sys/types.h>

@@ -20,8 +20,8 @@ GPU_C = "GPU-cccccccc-0000-4000-8000-000000000003"
 
 # Paths in the build directory.
 PROGRAMS = {
-    "CRIU_PLUGINS": "src/criu/plugin",
-    "CUDA_CHECKPOINT": "src/suspend/cuda-checkpoint",
+    "CRIU_PLUGINS": "src/host/criu/plugin",
+    "CUDA_CHECKPOINT": "src/programs/cuda-checkpoint/cuda-checkpoint",
     "CUDA_DIRECT_WORKLOAD": "tests/cuda/cuda-direct-workload",
     "CUDA_DRIVER_RULES": "tests/cuda/cuda-driver-rules",
     "CUDA_ODD_WORKLOAD": "tests/cuda/cuda-odd-workload",
@@ -31,8 +31,8 @@ PROGRAMS = {
     "CUDA_SOCKET_RANK_WORKLOAD": "tests/cuda/cuda-socket-rank-workload",
     "CUDA_WORKLOAD": "tests/cuda/cuda-workload",
     "FAKE_CUDA": "tests/lib/fake-cuda",
-    "GPUMEM_LIBRARY": "src/gpumem/libstasis-gpumem.so",
-    "SNAPSHOTCTL": "src/cli/snapshotctl",
+    "GPUMEM_LIBRARY": "src/host/gpu/memory/libstasis-gpumem.so",
+    "SNAPSHOTCTL": "src/programs/snapshotctl/snapshotctl",
 }
 
 

@@ -21,7 +21,7 @@ from harness import alive, check, tree, wait_until
 from harness.processes import read
 
 pytestmark = pytest.mark.fake_only
-FAULTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
+FAULTS = pathlib.Path(__file__).resolve().parents[2] / "src/base/basic/fault-points.def"
 IPC_WORKLOAD = pathlib.Path(__file__).parent / "ipc-workload.py"
 SHARING_WORKLOAD = IPC_WORKLOAD.with_name("sharing-workload.py")
 # The GPU that the stand-in has if no other is named, with less memory, and who uses it.

@@ -523,8 +523,8 @@ def check_configuration(tool, name, objects):
     """The agent takes the configuration as it is."""
     file = tool.directory / f"{name}.yaml"
     file.write_text(objects[("ConfigMap", f"{name}-config")]["data"]["config.yaml"])
-    done = subprocess.run([program("src/agent/snapshot-agent"), "--check-config", "--config", file], check=False,
-                          capture_output=True, text=True, stdin=subprocess.DEVNULL,
+    done = subprocess.run([program("src/programs/agent/snapshot-agent"), "--check-config", "--config", file],
+                          check=False, capture_output=True, text=True, stdin=subprocess.DEVNULL,
                           env={**os.environ, "NODE_NAME": "here"})
     equal(done.returncode, 0, done.stdout + done.stderr)
 
@@ -538,7 +538,7 @@ def test_configuration_of_the_agent(tool):
 def test_settings_of_both_charts():
     """Each setting of a checkpoint or restore that has an effect can be set with both charts"""
     settings = re.findall(r'\{"(checkpoint|restore)\.(\w+)", SETTING_(?!OTHER)',
-                          (SOURCE / "src/agent/settings.c").read_text())
+                          (SOURCE / "src/programs/agent/settings.c").read_text())
     equal(("restore", "appendOutput") in settings, True, "settings are found")
     for name, chart in CHARTS.items():
         schema = json.loads((chart / "values.schema.json").read_text())

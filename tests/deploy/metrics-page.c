@@ -2,9 +2,9 @@
 /* Prints the agent's /metrics as it is after one operation of each kind and outcome. */
 #include <stdio.h>
 
-#include "agent/node/node.h"
-#include "agent/report/metrics.h"
-#include "basic/cleanup.h"
+#include "base/basic/cleanup.h"
+#include "programs/agent/node/node.h"
+#include "programs/agent/report/metrics.h"
 
 static void count(struct metrics *metrics, enum request_kind kind, json_t *result)
 {

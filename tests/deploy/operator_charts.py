@@ -19,7 +19,7 @@ def checked_configuration(tool, objects, name):
     """Its text, which the operator takes."""
     file = tool.directory / "operator.yaml"
     file.write_text(objects[("ConfigMap", f"{name}-operator-config")]["data"]["config.yaml"])
-    done = subprocess.run([program("src/operator/snapshot-operator"), "--check-config", "--config", file],
+    done = subprocess.run([program("src/programs/operator/snapshot-operator"), "--check-config", "--config", file],
                           check=False, capture_output=True, text=True, stdin=subprocess.DEVNULL)
     equal(done.returncode, 0, done.stdout + done.stderr)
     return file.read_text()

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Any bytes as the configuration of a container, which its runtime and its image have written:
  * refused with a reason, or read without texts that are missing. */
-#include "basic/text.h"
-#include "container/record.h"
+#include "base/basic/text.h"
 #include "fuzz.h"
+#include "host/container/record.h"
 
 /* The texts appear in messages and in the manifest. */
 static void check_names(json_t *document)

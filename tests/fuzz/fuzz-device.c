@@ -8,10 +8,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "cuda/device-map.h"
+#include "base/basic/cleanup.h"
 #include "fuzz.h"
-#include "gpumem/objects.h"
+#include "host/gpu/driver/device-map.h"
+#include "host/gpu/memory/objects.h"
 
 enum { GROUP = 5, GROUPS_MAXIMUM = 8 };
 

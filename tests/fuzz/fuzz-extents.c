@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "format/extents.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "data/format/extents.h"
 #include "fuzz.h"
 
 static void find_again(const struct extent_index *index, const struct extent *extent)

@@ -7,23 +7,23 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "criu/images/check-files.h"
-#include "criu/images/check-namespaces.h"
-#include "criu/images/credentials.h"
-#include "criu/images/deferred-state.h"
-#include "criu/images/forked-pages.h"
-#include "criu/images/images.h"
-#include "criu/images/labels.h"
-#include "criu/images/memory.h"
-#include "criu/images/message.h"
-#include "criu/images/open-descriptors.h"
-#include "criu/images/reserve.h"
-#include "criu/images/sessions.h"
-#include "criu/images/shared-files.h"
-#include "criu/images/volumes.h"
+#include "base/basic/cleanup.h"
+#include "base/protocol/forked-pages.h"
 #include "fuzz.h"
-#include "protocol/forked-pages.h"
+#include "host/criu/images/check-files.h"
+#include "host/criu/images/check-namespaces.h"
+#include "host/criu/images/credentials.h"
+#include "host/criu/images/deferred-state.h"
+#include "host/criu/images/forked-pages.h"
+#include "host/criu/images/images.h"
+#include "host/criu/images/labels.h"
+#include "host/criu/images/memory.h"
+#include "host/criu/images/message.h"
+#include "host/criu/images/open-descriptors.h"
+#include "host/criu/images/reserve.h"
+#include "host/criu/images/sessions.h"
+#include "host/criu/images/shared-files.h"
+#include "host/criu/images/volumes.h"
 
 static const struct known_image {
     const char *name;
@@ -181,7 +181,7 @@ static void read_processes(void)
     check_result(criu_images_free_ids(directory, 32768, 4, &before, &error), &error);
 }
 
-/* In the order of a restore (restore/start-criu.c). */
+/* In the order of a restore (operations/restore/start-criu.c). */
 static void change_images(void)
 {
     struct memory_blocks *blocks = calloc(1, sizeof *blocks);

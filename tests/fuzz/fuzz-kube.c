@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
+#include "base/http/lines.h"
 #include "fuzz.h"
-#include "http/lines.h"
-#include "kube/config.h"
-#include "kube/watch-event.h"
-#include "kube/yaml-tree.h"
+#include "kube/client/config.h"
+#include "kube/client/yaml-tree.h"
+#include "kube/controller/watch-event.h"
 
 enum { LINE_MAXIMUM = 4096 };
 

@@ -4,11 +4,11 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "basic/catalogue.h"
-#include "basic/error-json.h"
-#include "basic/error-packet.h"
-#include "criu/log.h"
+#include "base/basic/catalogue.h"
+#include "base/basic/error-json.h"
+#include "base/basic/error-packet.h"
 #include "fuzz.h"
+#include "host/criu/log.h"
 
 static void check_error(struct error *error)
 {

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "format/layout.h"
-#include "format/manifest.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "data/format/layout.h"
+#include "data/format/manifest.h"
+#include "data/store/scratch.h"
 #include "fuzz.h"
-#include "store/scratch.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

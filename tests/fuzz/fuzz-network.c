@@ -7,11 +7,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "criu/sockets/image.h"
-#include "criu/sockets/rewrite.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 #include "fuzz.h"
+#include "host/criu/sockets/image.h"
+#include "host/criu/sockets/rewrite.h"
 
 static int images = -1, output = -1;
 

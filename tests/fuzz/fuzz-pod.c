@@ -3,15 +3,15 @@
  * or a request that is marked as invalid. Also any JSON as such an order. */
 #include <jansson.h>
 
-#include "agent/requests/order.h"
-#include "agent/requests/pod-order.h"
-#include "agent/requests/pod.h"
-#include "basic/text.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "fuzz.h"
-#include "pods/pod-manifest.h"
-#include "pods/progress.h"
-#include "pods/references.h"
-#include "protocol/vocabulary.h"
+#include "kube/pods/pod-manifest.h"
+#include "kube/pods/progress.h"
+#include "kube/pods/references.h"
+#include "programs/agent/requests/order.h"
+#include "programs/agent/requests/pod-order.h"
+#include "programs/agent/requests/pod.h"
 
 static const struct agent_settings settings = {.base_path = (char *)"/checkpoints",
                                                .kill_failed = true,

@@ -4,15 +4,15 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "basic/text.h"
-#include "criu/inside/core/mount-lines.h"
-#include "criu/inside/memory/forked-devices.h"
+#include "base/basic/text.h"
+#include "base/proc/credentials.h"
+#include "base/proc/descriptors.h"
+#include "base/proc/maps.h"
+#include "base/proc/mounts.h"
+#include "base/proc/sockets.h"
 #include "fuzz.h"
-#include "proc/credentials.h"
-#include "proc/descriptors.h"
-#include "proc/maps.h"
-#include "proc/mounts.h"
-#include "proc/sockets.h"
+#include "host/criu/inside/core/mount-lines.h"
+#include "host/criu/inside/memory/forked-devices.h"
 
 static void read_mounts(char *text)
 {

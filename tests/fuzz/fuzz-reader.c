@@ -7,13 +7,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
-#include "format/manifest.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "data/format/manifest.h"
+#include "data/snapshot/verify.h"
+#include "data/store/store.h"
 #include "fuzz.h"
-#include "snapshot/verify.h"
-#include "store/store.h"
 
 static struct store *store;
 static int directory = -1;

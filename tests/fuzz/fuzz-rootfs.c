@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 #include "fuzz.h"
-#include "rootfs/rootfs.h"
+#include "host/files/rootfs.h"
 
 static int make_directory(void)
 {

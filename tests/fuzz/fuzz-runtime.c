@@ -5,13 +5,13 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
+#include "base/http/base64.h"
+#include "base/http/grpc-memory.h"
+#include "base/http/printable.h"
 #include "cri.pb-c.h"
 #include "fuzz.h"
-#include "http/base64.h"
-#include "http/grpc-memory.h"
-#include "http/printable.h"
-#include "kube/object.h"
+#include "kube/client/object.h"
 
 enum { MEMORY_MAXIMUM = 1 << 20, TEXT_MAXIMUM = 40 };
 

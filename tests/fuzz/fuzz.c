@@ -5,9 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
 
 static char *scratch;
 

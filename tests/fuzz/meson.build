@@ -17,8 +17,8 @@ fuzz_targets = {
 }
 # Parts of larger libraries, without the rest.
 fuzz_more_sources = {
-  'pod': files('../../src/agent/requests/order.c', '../../src/agent/requests/pod-order.c',
-    '../../src/agent/requests/pod.c', '../../src/agent/requests/protocol.c'),
+  'pod': files('../../src/programs/agent/requests/order.c', '../../src/programs/agent/requests/pod-order.c',
+    '../../src/programs/agent/requests/pod.c', '../../src/programs/agent/requests/protocol.c'),
   'proc': changed_texts,
 }
 

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
 #include "fuzz.h"
 
 enum { INPUT_MAXIMUM = 64 * 1024 * 1024, PREFIXES_MAXIMUM = 2048, HASH_DIGITS = 40 };

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cuda/driver-abi.h"
+#include "host/gpu/driver/driver-abi.h"
 
 #if __has_include(<nvml.h>)
 #include <nvml.h>

@@ -81,7 +81,7 @@ def complaints(call, snapshot, options, count):
 def expect_found(folder, count, options, command):
     """Saves a workload that answers as those of tests/root/workloads do, damages the snapshot, and
     restores it in the end. Returns its manifest."""
-    tool = Snapshotctl(program("src/cli/snapshotctl"), str(folder / "root"))
+    tool = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), str(folder / "root"))
     source = tool.run("s", options, command)
     source.wait_ready()
     source.expect(1)

@@ -12,12 +12,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "data/snapshot/verify.h"
+#include "data/store/tree.h"
 #include "fixture.h"
-#include "snapshot/verify.h"
-#include "store/tree.h"
 
 struct scene {
     char *root;

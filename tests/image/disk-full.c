@@ -15,13 +15,13 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/file.h"
-#include "basic/text.h"
-#include "copy/file.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "data/copy/file.h"
+#include "data/snapshot/snapshot.h"
+#include "data/snapshot/verify.h"
 #include "fixture.h"
-#include "snapshot/snapshot.h"
-#include "snapshot/verify.h"
 
 enum { PAGE = 4096, STEP_LIMIT = 400 };
 

@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "basic/cleanup.h"
-#include "basic/clock.h"
-#include "basic/text.h"
-#include "copy/digest.h"
-#include "copy/file.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/text.h"
+#include "data/copy/digest.h"
+#include "data/copy/file.h"
 
 int main(int argc, char **argv)
 {

@@ -1,4 +1,4 @@
-# Needs the fixture of tests/unit/snapshot.
+# Needs the fixture of tests/unit/data/snapshot.
 test('image-bit-flips',
   executable('image-bit-flips', 'bit-flips.c', dependencies: snapshot_fixture),
   args: ['1', '1000'], suite: 'image', timeout: 300)

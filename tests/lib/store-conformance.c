@@ -14,14 +14,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "basic/text.h"
-#include "blob/blob.h"
-#include "bulk/bulk.h"
+#include "base/basic/text.h"
+#include "data/blob/blob.h"
+#include "data/bulk/bulk.h"
+#include "data/snapshot/snapshot.h"
+#include "data/snapshot/verify.h"
+#include "data/store/gc.h"
+#include "data/store/ops.h"
 #include "fixture.h"
-#include "snapshot/snapshot.h"
-#include "snapshot/verify.h"
-#include "store/gc.h"
-#include "store/ops.h"
 
 enum { PAGES_BYTES = 300001, PAGES_SEED = 2, READERS = 4 }; /* of fixture_populate */
 

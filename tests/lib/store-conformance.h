@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What every kind of store has to do (store/ops.h), as tests. A kind brings a way to open an empty
- * store and to do to it what only somebody else would do.
+ * What every kind of store has to do (data/store/ops.h), as tests. A kind brings a way to open an
+ * empty store and to do to it what only somebody else would do.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "store/store.h"
+#include "data/store/store.h"
 
 struct store_kind {
     const char *name;

@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/array.h"
-#include "basic/text.h"
-#include "blob/blob.h"
+#include "base/basic/array.h"
+#include "base/basic/text.h"
+#include "data/blob/blob.h"
+#include "data/format/layout.h"
+#include "data/store/gc.h"
+#include "data/store/ops.h"
 #include "fixture.h"
-#include "format/layout.h"
-#include "store/gc.h"
-#include "store/ops.h"
 
 enum { PAGE_NAMES = 2 };
 

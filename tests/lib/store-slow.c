@@ -8,11 +8,11 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
-#include "basic/clock.h"
-#include "basic/file.h"
-#include "basic/text.h"
-#include "blob/blob.h"
-#include "store/directory.h"
+#include "base/basic/clock.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "data/blob/blob.h"
+#include "data/store/directory.h"
 
 enum { DELAY_MSEC = 50, READS_BYTES = 2 * sizeof(struct slow_reads) };
 

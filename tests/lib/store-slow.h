@@ -10,7 +10,7 @@
 
 #include <stdatomic.h>
 
-#include "store/store.h"
+#include "data/store/store.h"
 
 #define SLOW_SCHEME "slow://"
 

@@ -22,7 +22,7 @@ pytestmark = needs_root
 
 KINDS = ["avx512", "threads", "stopped", "seccomp", "signals", "altstack", "rseq", "children",
          "blocked-calls"]
-RECORD_SIZE = 8272  # of one thread (src/criu/inside/memory/amx.h)
+RECORD_SIZE = 8272  # of one thread (src/host/criu/inside/memory/amx.h)
 
 
 def processor_has(feature):
@@ -38,8 +38,8 @@ def directory_with_stand_in():
         for name in ("parts", "cases"):
             (top / name).mkdir()
         (top / "parts/criu-inside.so").symlink_to(program("tests/root/workloads/criu-inside-stand-in.so"))
-        (top / "parts/stasis-root").symlink_to(program("src/workload/stasis-root"))
-        (top / "parts/criu-plugins").symlink_to(program("src/criu/plugin"))
+        (top / "parts/stasis-root").symlink_to(program("src/host/workload/stasis-root"))
+        (top / "parts/criu-plugins").symlink_to(program("src/host/criu/plugin"))
         patch.setenv("STASIS_LIBEXEC", str(top / "parts"))
         yield str(top / "cases")
 
@@ -54,7 +54,7 @@ def restore_published(directory, source, *files):
     pathlib.Path(manifest).write_text(json.dumps(
         {"source": {"architecture": platform.machine(), **source}, "workload": workload}))
     run(program("tests/cli/make-snapshot"), store, "tiles", manifest, *files)
-    done = Snapshotctl(program("src/cli/snapshotctl"), store).start("restore", "tiles", "--detach")
+    done = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), store).start("restore", "tiles", "--detach")
     equal(done.returncode, 3, done.stderr)
     contains(done.stderr, "code: cpu-lacks-feature")
     return done.stderr

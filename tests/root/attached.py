@@ -22,7 +22,7 @@ from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl
 
 pytestmark = needs_root
-SNAPSHOTCTL = program("src/cli/snapshotctl")
+SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
 IGNORES = "trap '' TERM INT; echo ready; while :; do sleep 0.1; echo still here; done"
 KILLED = 128 + signal.SIGKILL
 LIBC = ctypes.CDLL(None, use_errno=True)

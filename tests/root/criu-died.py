@@ -19,7 +19,7 @@ pytestmark = needs_root
 
 @pytest.fixture(name="product")
 def product_with_workload(folder):
-    product = Snapshotctl(program("src/cli/snapshotctl"), str(folder))
+    product = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), str(folder))
     product.run("w", [], ["sh", "-c", "echo ready; exec sleep 1000"]).wait_ready()
     yield product
     product.start("stop", "-t", "0", "w")

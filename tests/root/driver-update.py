@@ -38,7 +38,7 @@ def test_the_agent_ends(tmp_path):
                   "stateDir": str(tmp_path / "state")}}))
     with subprocess.Popen(
             ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /proc/driver && exec "$@"', tmp_path / "driver",
-             program("src/agent/snapshot-agent"), "--config", settings],
+             program("src/programs/agent/snapshot-agent"), "--config", settings],
             stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as agent:
         try:
             wait_until(lambda: is_ready(address), "the agent is ready")

@@ -65,7 +65,7 @@ def when_asked(entrypoint, directory, name):
     pytest.param(function, name, id=f"{title}: {name}")
     for name in NAMES for title, function in (("cold start in time", in_time), ("SIGTERM", when_asked))])
 def test_pipes(folder, function, name):
-    function(program("src/entrypoint/restore-entrypoint"), folder, name)
+    function(program("src/programs/entrypoint/restore-entrypoint"), folder, name)
 
 
 def first_process(running):
@@ -76,7 +76,7 @@ def first_process(running):
 @pytest.mark.parametrize("sign", ["lock", "signal"])
 def test_signs_of_an_agent(folder, sign):
     """It waits as long as an agent works for it or is busy, and starts cold when that ends"""
-    running, log = start(program("src/entrypoint/restore-entrypoint"), folder, 0, RESTORE_AGENT_TIMEOUT="2")
+    running, log = start(program("src/programs/entrypoint/restore-entrypoint"), folder, 0, RESTORE_AGENT_TIMEOUT="2")
     with open(folder / ".restore-progress", "w", encoding="ascii") as progress:
         if sign == "lock":
             fcntl.flock(progress, fcntl.LOCK_EX)
@@ -94,7 +94,7 @@ def test_signs_of_an_agent(folder, sign):
 @needs_root
 def test_files_of_a_killed_restore(folder):
     """The command does not start beside them, but at once in the next container"""
-    entrypoint = program("src/entrypoint/restore-entrypoint")
+    entrypoint = program("src/programs/entrypoint/restore-entrypoint")
     running, log = start(entrypoint, folder, 0)
     (folder / ".restore-progress").write_bytes(bytes(1))
     status, text = finish(running, log)
@@ -107,7 +107,7 @@ def test_files_of_a_killed_restore(folder):
 @needs_root
 def test_copies_that_crash(folder):
     """After two in a row that fail at once, the pod starts cold. One that ends well resets the count"""
-    entrypoint = program("src/entrypoint/restore-entrypoint")
+    entrypoint = program("src/programs/entrypoint/restore-entrypoint")
     for status in (3, 0, 3, 3):
         running, log = start(entrypoint, folder, 0)
         # An orphan becomes a child of the entry point, as a restored program does.
@@ -122,7 +122,7 @@ def test_copies_that_crash(folder):
 def test_startup_probe(folder):
     """--has-started fails while the entry point waits for a snapshot that it restores itself, and succeeds
     once the program runs"""
-    entrypoint, log = program("src/entrypoint/restore-entrypoint"), folder / "log"
+    entrypoint, log = program("src/programs/entrypoint/restore-entrypoint"), folder / "log"
     (folder / "lib").mkdir()
     shutil.copy(shutil.which("true"), folder / "lib/loader")
     settings = {"STASIS_BUNDLE": str(folder), "DYN_CHECKPOINT_HASH": "none", "DYN_CHECKPOINT_PATH": str(folder)}
@@ -148,7 +148,7 @@ def launch(folder, *words):
     """By the name that a placeholder image has for Dynamo's operator."""
     link = folder / "cuda-checkpoint"
     if not link.exists():
-        link.symlink_to(program("src/entrypoint/restore-entrypoint"))
+        link.symlink_to(program("src/programs/entrypoint/restore-entrypoint"))
     return subprocess.run([link, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
                           env={**os.environ, "STASIS_GPU_MEMORY": "direct", "STASIS_BUNDLE": str(folder)})
 

@@ -10,7 +10,7 @@ from harness import check
 
 HOWS = ("fail", "kill")
 
-POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/basic/fault-points.def"
+POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/base/basic/fault-points.def"
 
 # What only a container has: tests/container/faults.py passes these.
 OF_CONTAINERS = {"capture-rootfs", "restore-memory", "restore-rootfs"}

@@ -105,10 +105,10 @@ def parse_arguments():
     parser.add_argument("--keep", action="store_true", help="leave the files of failures")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
     settings = parser.parse_args()
-    settings.snapshotctl = str(settings.build / "src/cli/snapshotctl")
+    settings.snapshotctl = str(settings.build / "src/programs/snapshotctl/snapshotctl")
     settings.workload = str(settings.build / "tests/root/workloads/workload")
     settings.cuda_workload = str(settings.build / "tests/cuda/cuda-workload")
-    settings.cuda_checkpoint = str(settings.build / "src/suspend/cuda-checkpoint")
+    settings.cuda_checkpoint = str(settings.build / "src/programs/cuda-checkpoint/cuda-checkpoint")
     settings.fake_cuda = str(settings.build / "tests/lib/fake-cuda")
     return settings
 

@@ -89,6 +89,7 @@ def test_formats(request, directory, archive):
         with tarfile.open(archive) as tar:
             tar.extractall(directory)
         refuse_alone(request.config.getoption("--criu"))
-        check(Snapshotctl(program("src/cli/snapshotctl"), str(directory / "root")), archive.name.partition(".")[0])
+        check(Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), str(directory / "root")),
+              archive.name.partition(".")[0])
     finally:
         shutil.rmtree(directory)

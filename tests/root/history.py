@@ -38,7 +38,7 @@ from harness.snapshotctl import Log
 
 FIRST, _, LAST = os.environ.get("HISTORY_SEEDS", "1-3").partition("-")
 ROUNDS = int(os.environ.get("HISTORY_ROUNDS", "12"))
-POINTS = SOURCE / "src/basic/fault-points.def"
+POINTS = SOURCE / "src/base/basic/fault-points.def"
 NOT_PASSED = {"capture-rootfs", "restore-memory", "restore-rootfs", "capture-device-memory",
               "capture-device-memory-saved", "capture-device-memory-stored", "restore-device-memory",
               "capture-device-memory-read", "capture-memory", "capture-memory-saved", "restore-resumed"}
@@ -176,7 +176,7 @@ class Requests(threading.Thread):
 
 class History:
     def __init__(self, seed, root):
-        self.snapshotctl = program("src/cli/snapshotctl")
+        self.snapshotctl = program("src/programs/snapshotctl/snapshotctl")
         self.root = root
         self.random = random.Random(seed)
         self.lock = threading.Lock()

@@ -14,7 +14,7 @@ from harness.processes import processes_using
 from harness.snapshotctl import Snapshotctl
 
 HOOKS = re.findall(r"^    HOOK_([A-Z]+), +/\*",
-                   (SOURCE / "src/criu/inside/core/hooks.h").read_text(), re.MULTILINE)
+                   (SOURCE / "src/host/criu/inside/core/hooks.h").read_text(), re.MULTILINE)
 # Once "go" exists, the first instructions of a copy create "ran".
 SCRIPT = 'trap "kill \\$!; exit" TERM; sleep 1000 & : >"$0/ready"; until [ -e "$0/go" ]; do :; done; : >"$0/ran"; wait'
 
@@ -30,7 +30,7 @@ def saved_workload():
     with tempfile.TemporaryDirectory() as name, pytest.MonkeyPatch.context() as patch:
         folder = pathlib.Path(name)
         patch.setenv("STASIS_RUN", f"{folder}/run")
-        ctl = Snapshotctl(program("src/cli/snapshotctl"), f"{folder}/root")
+        ctl = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), f"{folder}/root")
         ctl.run("one", [], ["sh", "-c", SCRIPT, name])
         wait_until((folder / "ready").exists, "the start of the workload")
         ctl.checkpoint("one")
@@ -101,7 +101,7 @@ def test_criu_calls_what_the_library_replaces():
     if not criu.exists():
         raise Skip("no private copy of CRIU")
     imported = symbols(criu, "--undefined-only")
-    replaced = symbols(program("src/criu/inside/criu-inside.so"), "--defined-only")
+    replaced = symbols(program("src/host/criu/inside/criu-inside.so"), "--defined-only")
     assert "ptrace" in replaced
     # Debian builds CRIU without libselinux.
     equal(replaced - imported, {"setsockcreatecon_raw"}, "functions that CRIU does not call")
@@ -113,5 +113,5 @@ def test_criu_calls_what_the_library_replaces():
 
 def test_the_pinned_version_is_tested():
     major, minor, patch = map(int, run(SOURCE / "tools/fetch-criu", "--key").stdout.split("-")[0].split("."))
-    table = re.search(r"tested_versions\[\] = \{(.*?)\}", (SOURCE / "src/criu/find.c").read_text())[1]
+    table = re.search(r"tested_versions\[\] = \{(.*?)\}", (SOURCE / "src/host/criu/find.c").read_text())[1]
     assert str(major * 10000 + minor * 100 + patch) in table.split(", ")

@@ -18,7 +18,7 @@ from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl
 
 pytestmark = needs_root
-SNAPSHOTCTL = program("src/cli/snapshotctl")
+SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
 COUNTER = "n=0; while sleep 0.1; do n=$((n + 1)); echo $n >>$0; echo seen $n; done"
 # Like a shell, it gives its job a process group, and reports the process id. The first program of a
 # pipeline leads the group.

@@ -5,7 +5,7 @@
  *
  *     kill-criu WORKLOAD CRIU KILLS:THREADS[:guard]...
  *
- * With "guard", the guard (src/criu/guard.h) is killed at the same moment.
+ * With "guard", the guard (src/host/criu/guard.h) is killed at the same moment.
  *
  * KILL_CRIU_ROUNDS in the environment replaces every number of KILLS. KILL_CRIU_SEED chooses the
  * moments.
@@ -23,14 +23,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "basic/child.h"
-#include "basic/cleanup.h"
-#include "basic/clock.h"
-#include "basic/file.h"
-#include "basic/installation.h"
-#include "basic/text.h"
-#include "criu/launch.h"
-#include "criu/session.h"
+#include "base/basic/child.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/file.h"
+#include "base/basic/installation.h"
+#include "base/basic/text.h"
+#include "host/criu/launch.h"
+#include "host/criu/session.h"
 #include "kill-criu.h"
 
 enum {

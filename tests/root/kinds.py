@@ -78,7 +78,8 @@ class Case:
         self.directory = tempfile.mkdtemp(prefix=kind.name[:12] + ".", dir=directory)
         # Its last component makes names unique (see struct workload_args).
         self.files = tempfile.mkdtemp(prefix="s.", dir=self.directory)
-        self.product = Snapshotctl(program("src/cli/snapshotctl"), os.path.join(self.directory, "root"))
+        self.product = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"),
+                                   os.path.join(self.directory, "root"))
         self.server = None
         self.child = None
         if kind.name == "unix-external":

@@ -23,7 +23,7 @@ from harness.processes import alive, all_pids, arguments_of, paths_of, read, tre
 from harness.snapshotctl import COMMAND_TIMEOUT, Log, Snapshotctl, expect_gone
 
 pytestmark = needs_root
-SNAPSHOTCTL = program("src/cli/snapshotctl")
+SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
 COUNT = ["sh", "-c", "echo ready; while :; do sleep 0.1; done"]
 
 

@@ -157,7 +157,7 @@ def shared_mount_namespace():
 def check_refusal(before, after, own, code):
     with tempfile.TemporaryDirectory(prefix="stasis-mounts.") as directory:
         mount("-t", "tmpfs", "stasis-mounts", directory)
-        product = Snapshotctl(program("src/cli/snapshotctl"), directory + "/root")
+        product = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), directory + "/root")
 
         def change(commands, *prefix):
             subprocess.run([*prefix, "sh", "-ec", f"cd {directory}; {commands}"], check=True)

@@ -78,7 +78,7 @@ def agent(folder, server, **restore):
     settings.write_text(json.dumps({
         "restore": restore, "storage": {"basePath": str(folder / "store")},
         "agent": {"nodeName": "here", "listenAddr": address, "stateDir": str(folder / "state")}}))
-    with subprocess.Popen([program("src/agent/snapshot-agent"), "--config", settings],
+    with subprocess.Popen([program("src/programs/agent/snapshot-agent"), "--config", settings],
                           stdin=subprocess.DEVNULL,
                           env={**os.environ, "KUBECONFIG": str(config), "POD_NAMESPACE": "team"}) as process:
         try:
@@ -141,8 +141,8 @@ def locked_kib(path):
 
 
 def snapshotctl(folder, *arguments):
-    subprocess.run([program("src/cli/snapshotctl"), "--root", folder / "store", *arguments], check=True,
-                   capture_output=True, timeout=120)
+    subprocess.run([program("src/programs/snapshotctl/snapshotctl"), "--root", folder / "store", *arguments],
+                   check=True, capture_output=True, timeout=120)
 
 
 def delete_pinned(folder, path):

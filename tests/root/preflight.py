@@ -187,7 +187,7 @@ def runner_in_private_surroundings(request):
         raise Skip("this process may not have namespaces of its own")
     run("ip", "link", "set", "lo", "up")
     libc.mount(b"shm", b"/dev/shm", b"tmpfs", 0, None)
-    return Runner(program("tests/unit/proc/preflight-print"), shutil.which(request.config.getoption("--criu")))
+    return Runner(program("tests/unit/base/proc/preflight-print"), shutil.which(request.config.getoption("--criu")))
 
 
 @needs_root

@@ -42,7 +42,7 @@ def names_in_source(source):
     for schema in source.glob("charts/*/values.schema.json"):
         yield from value_paths(json.loads(schema.read_text()), f"value {schema.parent.name} ")
     for name in ("agent", "operator"):
-        for file in (source / "src" / name).rglob("*.c"):
+        for file in source.glob(f"src/**/{name}/**/*.c"):
             text = file.read_text().replace('{"checkpoint.criu.', '{"criu.')  # two names of one section
             yield from (f"metric {metric}" for metric in re.findall(r'"(stasis_[a-z_]+)"', text))
             yield from (f"setting {name} {key}" for key in re.findall(r'{"([\w.]+)", (?:FORM|SETTING)_', text))
@@ -83,7 +83,7 @@ def expect_released(present, *kinds):
 
 
 def test_options_and_codes():
-    snapshotctl = program("src/cli/snapshotctl")
+    snapshotctl = program("src/programs/snapshotctl/snapshotctl")
     expect_released([*options(snapshotctl), *codes(snapshotctl)], "option", "code")
 
 
@@ -93,7 +93,7 @@ def test_values_settings_and_metrics():
 
 @needs_root
 def test_statuses_and_json_keys():
-    expect_released(results(program("src/cli/snapshotctl")), "result")
+    expect_released(results(program("src/programs/snapshotctl/snapshotctl")), "result")
 
 
 if __name__ == "__main__":

@@ -48,7 +48,7 @@ def unpack_records(archive):
 def product_in_directory(directory):
     directory.mkdir()
     directory.chmod(0o755)
-    product = Snapshotctl(program("src/cli/snapshotctl"), str(ROOT))
+    product = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), str(ROOT))
     yield product
     for workload in ROOT.glob(".workloads/*"):
         product.start("stop", "--timeout", "0", workload.name)

@@ -12,10 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "criu/sockets/ports.h"
-#include "criu/sockets/rewrite.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "host/criu/sockets/ports.h"
+#include "host/criu/sockets/rewrite.h"
 
 enum { MOVES_MAXIMUM = 16 };
 

@@ -21,7 +21,7 @@ class Case:
         os.chmod(self.directory, 0o755)
         self.files = self.directory + "/f"
         os.mkdir(self.files)
-        self.product = Snapshotctl(program("src/cli/snapshotctl"), self.directory + "/root")
+        self.product = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), self.directory + "/root")
         self.kind = kind
         self.workload = workload
 

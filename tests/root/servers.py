@@ -115,7 +115,7 @@ def test_server(name, folder):
     needed, command, count = SERVERS[name]
     if not shutil.which(needed):
         pytest.skip(f"{needed} is not installed")
-    port, product = free_port(), Snapshotctl(program("src/cli/snapshotctl"), str(folder / "root"))
+    port, product = free_port(), Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), str(folder / "root"))
     server = product.run("server", [], [*command(folder), str(port)])
     # The server also counts a request whose answer came too late.
     first = wait_until(lambda: answer(count, port), f"an answer of {name}")

@@ -57,7 +57,7 @@ def nothing(place, _directory):
 
 
 def start(directory, kind):
-    tool = Snapshotctl(program("src/cli/snapshotctl"), f"{directory}/root")
+    tool = Snapshotctl(program("src/programs/snapshotctl/snapshotctl"), f"{directory}/root")
     source = tool.run("s", [], [program("tests/root/workloads/workload"), kind, "--dir", str(directory),
                                 "--private-shm"])
     source.wait_ready()

@@ -17,9 +17,9 @@
 
 #include <cmocka.h>
 
-#include "agent/process/confine.h"
-#include "basic/child.h"
-#include "basic/text.h"
+#include "base/basic/child.h"
+#include "base/basic/text.h"
+#include "programs/agent/process/confine.h"
 
 static char directory[] = "/tmp/confine-test-XXXXXX";
 

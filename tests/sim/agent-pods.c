@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "basic/text.h"
-#include "kube/object.h"
-#include "protocol/vocabulary.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "kube/client/object.h"
 
 static const char *label_of(const struct sim_pod *pod)
 {

@@ -7,8 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "agent/requests/protocol.h"
 #include "fake-server.h"
+#include "programs/agent/requests/protocol.h"
 
 #define PODS_PATH "/api/v1/namespaces/sim/pods"
 #define JOBS_PATH "/apis/batch/v1/namespaces/sim/jobs"

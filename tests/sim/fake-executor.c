@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "agent/channel.h"
-#include "agent/journal/outcome.h"
-#include "basic/cleanup.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
+#include "programs/agent/channel.h"
+#include "programs/agent/journal/outcome.h"
 
 enum { WATCH_USEC = 1000000 };
 

@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "agent/requests/order.h"
-#include "loop/loop.h"
+#include "base/loop/loop.h"
+#include "programs/agent/requests/order.h"
 
 struct fake_executor;
 

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "kube/object.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "kube/client/object.h"
 
 uint32_t fake_random(uint64_t *state)
 {

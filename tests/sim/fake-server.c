@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
-#include "kube/object.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "kube/client/object.h"
 
 enum { RIGHTS_UNKNOWN_USEC = 5000000 };
 

@@ -11,8 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "http/transport.h"
-#include "loop/loop.h"
+#include "base/http/transport.h"
+#include "base/loop/loop.h"
 
 struct fake_server;
 

@@ -15,16 +15,16 @@
 #include <string.h>
 
 #include "agent-pods.h"
-#include "agent/node/node.h"
-#include "agent/reconciler/reconciler.h"
-#include "agent/report/metrics.h"
-#include "agent/requests/pod-order.h"
-#include "basic/log.h"
-#include "basic/text.h"
+#include "base/basic/log.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "fake-executor.h"
 #include "fake-server.h"
-#include "kube/object.h"
-#include "protocol/vocabulary.h"
+#include "kube/client/object.h"
+#include "programs/agent/node/node.h"
+#include "programs/agent/reconciler/reconciler.h"
+#include "programs/agent/report/metrics.h"
+#include "programs/agent/requests/pod-order.h"
 
 enum { PODS = 24, ACTIONS = 150, FADE_USEC = 60000000, CALM_USEC = 900000000 };
 

@@ -11,10 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
-#include "kube/controller.h"
-#include "kube/update.h"
+#include "kube/client/update.h"
+#include "kube/controller/controller.h"
 #include "worlds.h"
 
 #define BOXES "/api/v1/namespaces/sim/boxes"

@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
-#include "kube/lease.h"
+#include "kube/controller/lease.h"
 #include "worlds.h"
 
 #define SECOND ((uint64_t)1000000)

@@ -12,15 +12,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "fake-server.h"
-#include "kube/object.h"
-#include "operator/checkpoint-job.h"
-#include "operator/checkpoint-removal.h"
-#include "operator/checkpoint.h"
-#include "operator/checkpoints.h"
-#include "protocol/vocabulary.h"
+#include "kube/client/object.h"
+#include "programs/operator/checkpoint-job.h"
+#include "programs/operator/checkpoint-removal.h"
+#include "programs/operator/checkpoint.h"
+#include "programs/operator/checkpoints.h"
 #include "worlds.h"
 
 #define CHECKPOINTS "/apis/nvidia.com/v1alpha1/namespaces/sim/dynamocheckpoints"

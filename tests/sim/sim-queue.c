@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
-#include "kube/queue.h"
+#include "kube/controller/queue.h"
 #include "worlds.h"
 
 enum { KEYS = 12, ADDS = 300 };

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ranks of collective operations that are captured at any moment (cuda/worker/rendezvous.h). Each
- * world has its own order of operations, groups, calls in between, and failures. Whatever happens,
- * no rank waits for ever, all of them run on or all are saved, and the results are those of a world
- * without captures.
+ * Ranks of collective operations that are captured at any moment (host/gpu/worker/rendezvous.h).
+ * Each world has its own order of operations, groups, calls in between, and failures. Whatever
+ * happens, no rank waits for ever, all of them run on or all are saved, and the results are those
+ * of a world without captures.
  */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/text.h"
-#include "cuda/worker/rendezvous.h"
+#include "base/basic/text.h"
+#include "host/gpu/worker/rendezvous.h"
 #include "worlds.h"
 
 enum {

@@ -10,10 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
-#include "kube/object.h"
-#include "kube/reflector.h"
+#include "kube/client/object.h"
+#include "kube/controller/reflector.h"
 #include "worlds.h"
 
 #define COLLECTION "/api/v1/things"

@@ -13,14 +13,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "fake-server.h"
-#include "kube/object.h"
-#include "operator/pod-snapshot.h"
-#include "operator/snapshot-job.h"
-#include "operator/snapshots.h"
-#include "protocol/vocabulary.h"
+#include "kube/client/object.h"
+#include "programs/operator/pod-snapshot.h"
+#include "programs/operator/snapshot-job.h"
+#include "programs/operator/snapshots.h"
 #include "worlds.h"
 
 #define API "/apis/nvidia.com/v1alpha1"

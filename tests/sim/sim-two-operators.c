@@ -9,12 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "basic/cleanup.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "fake-server.h"
-#include "kube/object.h"
-#include "operator/checkpoints.h"
-#include "protocol/vocabulary.h"
+#include "kube/client/object.h"
+#include "programs/operator/checkpoints.h"
 #include "worlds.h"
 
 #define CHECKPOINTS "/apis/nvidia.com/v1alpha1/namespaces/sim/dynamocheckpoints"

@@ -8,11 +8,11 @@
  */
 #include <stdlib.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
-#include "kube/events.h"
-#include "kube/object.h"
-#include "kube/update.h"
+#include "kube/client/object.h"
+#include "kube/client/update.h"
+#include "kube/controller/events.h"
 #include "worlds.h"
 
 enum { WRITERS = 5, NAMES = 20 };

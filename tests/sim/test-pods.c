@@ -13,14 +13,14 @@
 
 #include <cmocka.h>
 
-#include "basic/cleanup.h"
-#include "basic/interrupt.h"
-#include "basic/text.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/interrupt.h"
+#include "base/basic/text.h"
 #include "fake-server.h"
-#include "kube/object.h"
-#include "pods/checkpoint.h"
-#include "pods/pod-manifest.h"
-#include "pods/restore.h"
+#include "kube/client/object.h"
+#include "kube/pods/checkpoint.h"
+#include "kube/pods/pod-manifest.h"
+#include "kube/pods/restore.h"
 
 #define JOBS "/apis/batch/v1/namespaces/here/jobs"
 #define PODS "/api/v1/namespaces/here/pods"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "basic/text.h"
+#include "base/basic/text.h"
 
 void worlds_check(bool condition, const char *text, uint64_t seed, uint64_t now_usec, int line)
 {

@@ -70,7 +70,7 @@ spec:
         '^([a-z/]*sh -[a-z]+ (exec )?)?([a-z/]*/)?(sleep [a-z0-9]+|tail -f /dev/null)$')
     - name: chosen
       expression: variables.annotations[?'nvidia.com/restore-start'].orValue('inject')
-    # As in src/pods/start.c.
+    # As in src/kube/pods/start.c.
     - name: start
       expression: >-
         variables.waits || variables.chosen == 'entrypoint' ? 'entrypoint'

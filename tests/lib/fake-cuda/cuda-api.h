@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cuda/driver-abi.h"
+#include "host/gpu/driver/driver-abi.h"
 
 enum {
     CU_INVALID_IMAGE = 200,      /* CUDA_ERROR_INVALID_IMAGE */

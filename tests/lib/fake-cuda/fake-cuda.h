@@ -43,7 +43,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "cuda/driver-abi.h"
+#include "host/gpu/driver/driver-abi.h"
 
 #ifndef FAKE_CUDA_VERSION
 #define FAKE_CUDA_VERSION 13000 /* unless the file says otherwise; 12040 exports no checkpoints */

@@ -78,7 +78,7 @@ static int sum_run(struct fake_operation *operation, int device)
     return STASIS_CU_SUCCESS;
 }
 
-/* The product's own (src/gpumem/zeros.c): which pieces of 2 MiB have data. */
+/* The product's own (src/host/gpu/memory/zeros.c): which pieces of 2 MiB have data. */
 static int find_data_run(struct fake_operation *operation, int device)
 {
     enum { PIECE_NUMBERS = (2 << 20) / sizeof(uint64_t) };

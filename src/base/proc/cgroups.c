@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/proc/cgroups.h"
+
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "base/proc/parse.h"
+
+enum { CGROUP_TEXT_MAXIMUM = 1 << 20 };
+
+/* Returns whether the comma-separated `options` contain all of the comma-separated `wanted`. */
+static bool has_all_options(const char *options, const char *wanted)
+{
+    CLEANUP(free_ptr) char *all = text_format(",%s,", options);
+    CLEANUP(free_ptr) char *each = text_copy(wanted);
+    char *rest = NULL;
+
+    for (char *word = strtok_r(each, ",", &rest); word; word = strtok_r(NULL, ",", &rest)) {
+        CLEANUP(free_ptr) char *enclosed = text_format(",%s,", word);
+
+        if (!strstr(all, enclosed))
+            return false;
+    }
+    return true;
+}
+
+static const struct mount *find_hierarchy(const struct mount_table *mounts, const char *controllers)
+{
+    for (size_t i = 0; i < mounts->count; i++) {
+        const struct mount *mount = &mounts->mounts[i];
+
+        /* The line of version 2, "0::PATH", names no controllers. */
+        if (*controllers ? text_equal(mount->type, "cgroup") &&
+                               has_all_options(mount->super_options, controllers)
+                         : text_equal(mount->type, "cgroup2"))
+            return mount;
+    }
+    return NULL;
+}
+
+/* A mount may only show a part of the hierarchy. */
+static char *path_in_hierarchy(const struct mount *mount, const char *group)
+{
+    size_t length = text_equal(mount->root, "/") ? 0 : strlen(mount->root);
+
+    if (length &&
+        (!text_starts_with(group, mount->root) || (group[length] != '/' && group[length] != 0)))
+        length = 0; /* the path is already relative to the root that we see */
+    return text_format("%s%s", mount->point, group + length);
+}
+
+char *cgroup_find_directory(const struct mount_table *mounts, char *line)
+{
+    char *controllers = strchr(line, ':');
+    char *group = controllers ? strchr(controllers + 1, ':') : NULL;
+    const struct mount *mount;
+
+    if (!group)
+        return NULL;
+    *group++ = 0;
+    mount = find_hierarchy(mounts, controllers + 1);
+    return mount ? path_in_hierarchy(mount, group) : NULL;
+}
+
+/* Without the controller, a group has no such file, and the limits of its parent apply. */
+static char *find_processors(char *directory)
+{
+    static const char *const names[] = {"cpuset.cpus.effective", "cpuset.effective_cpus"};
+
+    for (char *slash; (slash = strrchr(directory, '/')); *slash = 0) {
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+            CLEANUP(free_ptr) char *path = text_format("%s/%s", directory, names[i]);
+            char *text = NULL;
+
+            if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) == 0)
+                return text;
+        }
+    }
+    return NULL;
+}
+
+char *cgroup_processors(const struct mount_table *mounts, pid_t pid)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid);
+    CLEANUP(free_ptr) char *text = NULL;
+    char *cursor, *line, *found = NULL;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0)
+        return NULL;
+    cursor = text;
+    while (!found && (line = parse_line(&cursor))) {
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(mounts, line);
+
+        found = directory ? find_processors(directory) : NULL;
+    }
+    return found;
+}
+
+/* Returns the number in a file of a control group. `otherwise`: the file doesn't exist, or has the
+ * word "max". */
+static uint64_t read_cgroup_number(const char *directory, const char *name, uint64_t otherwise)
+{
+    CLEANUP(free_ptr) char *path = text_format("%s/%s", directory, name);
+    CLEANUP(free_ptr) char *text = NULL;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0 || text[0] < '0' ||
+        text[0] > '9')
+        return otherwise;
+    return parse_leading_number(text);
+}
+
+/* Returns the size of the page cache in a control group. The kernel frees it when the limit is
+ * reached. */
+static uint64_t read_cgroup_cache(const char *directory, const char *const *names)
+{
+    CLEANUP(free_ptr) char *path = text_format("%s/memory.stat", directory);
+    CLEANUP(free_ptr) char *text = NULL;
+    char *cursor, *line;
+    uint64_t bytes = 0;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0)
+        return 0;
+    cursor = text;
+    while ((line = parse_line(&cursor))) {
+        const char *name = parse_field(&line);
+
+        if (name && line && (text_equal(name, names[0]) || text_equal(name, names[1])))
+            bytes += parse_leading_number(line);
+    }
+    return bytes;
+}
+
+/* The files of version 2 and of version 1. */
+static const struct memory_files {
+    const char *limit, *usage, *cache[2];
+} memory_files[] = {
+    {"memory.max", "memory.current", {"inactive_file", "active_file"}},
+    {"memory.limit_in_bytes",
+     "memory.usage_in_bytes",
+     {"total_inactive_file", "total_active_file"}},
+};
+
+static uint64_t memory_left_in(const char *directory)
+{
+    uint64_t left = UINT64_MAX;
+
+    for (size_t i = 0; i < sizeof memory_files / sizeof memory_files[0]; i++) {
+        const struct memory_files *files = &memory_files[i];
+        uint64_t limit = read_cgroup_number(directory, files->limit, UINT64_MAX);
+        uint64_t usage, cache;
+
+        if (limit == UINT64_MAX)
+            continue;
+        usage = read_cgroup_number(directory, files->usage, 0);
+        cache = read_cgroup_cache(directory, files->cache);
+        usage -= cache < usage ? cache : usage;
+        left = usage < limit ? limit - usage : 0;
+    }
+    return left;
+}
+
+/* The limits of all parent groups apply, too. Hierarchies without the memory controller have no
+ * such files. */
+uint64_t cgroup_memory_left(pid_t pid)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid);
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    CLEANUP(free_ptr) char *text = NULL;
+    uint64_t least = UINT64_MAX;
+    char *cursor, *line;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0 ||
+        mount_table_read(getpid(), &mounts, NULL) < 0)
+        return UINT64_MAX;
+    cursor = text;
+    while ((line = parse_line(&cursor))) {
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+
+        for (char *slash; directory && (slash = strrchr(directory, '/')); *slash = 0) {
+            uint64_t left = memory_left_in(directory);
+
+            least = left < least ? left : least;
+        }
+    }
+    return least;
+}
+
+uint64_t cgroup_tasks_left(pid_t pid)
+{
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid), *text = NULL;
+    char *cursor, *line;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &text, NULL) < 0 ||
+        mount_table_read(getpid(), &mounts, NULL) < 0)
+        return UINT64_MAX;
+    for (cursor = text; (line = parse_line(&cursor));) {
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+        uint64_t limit =
+            directory ? read_cgroup_number(directory, "pids.max", UINT64_MAX) : UINT64_MAX;
+        uint64_t used;
+
+        if (limit == UINT64_MAX)
+            continue;
+        used = read_cgroup_number(directory, "pids.current", 0);
+        return used < limit ? limit - used : 0;
+    }
+    return UINT64_MAX;
+}
+
+static char *find_limit_in(const char *directory)
+{
+    static const char *const names[] = {"memory.max", "memory.high", "cpu.max",
+                                        "memory.limit_in_bytes", "cpu.cfs_quota_us"};
+    const uint64_t unlimited = UINT64_C(1) << 62; /* version 1 shows a larger number for "max" */
+
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (read_cgroup_number(directory, names[i], unlimited) < unlimited)
+            return text_format("%s/%s", directory, names[i]);
+    }
+    return NULL;
+}
+
+/* Looks at a group and its parents, up to the first that contains `own`. Modifies `directory`. */
+static char *find_limit_above(char *directory, const char *own)
+{
+    char *found = NULL;
+
+    for (char *slash; !found && (slash = strrchr(directory, '/')); *slash = 0) {
+        size_t length = strlen(directory);
+
+        if (text_starts_with(own, directory) && (!slash[1] || !own[length] || own[length] == '/'))
+            break;
+        found = find_limit_in(directory);
+    }
+    return found;
+}
+
+char *cgroup_find_limit(pid_t pid)
+{
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/cgroup", (int)pid);
+    CLEANUP(free_ptr) char *its = NULL, *ours = NULL;
+    char *cursor, *our_cursor, *line, *found = NULL;
+
+    if (file_read(AT_FDCWD, path, CGROUP_TEXT_MAXIMUM, &its, NULL) < 0 ||
+        file_read(AT_FDCWD, "/proc/self/cgroup", CGROUP_TEXT_MAXIMUM, &ours, NULL) < 0 ||
+        text_equal(its, ours) || mount_table_read(getpid(), &mounts, NULL) < 0)
+        return NULL;
+    cursor = its;
+    our_cursor = ours;
+    /* Both files list the hierarchies in the same order. */
+    while (!found && (line = parse_line(&cursor))) {
+        char *our_line = parse_line(&our_cursor);
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+        CLEANUP(free_ptr) char *own = our_line ? cgroup_find_directory(&mounts, our_line) : NULL;
+
+        found = directory && own ? find_limit_above(directory, own) : NULL;
+    }
+    return found;
+}

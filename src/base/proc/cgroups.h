@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The control groups of a process, in both versions of cgroups(7). */
+#pragma once
+
+#include <stdint.h>
+
+#include "base/proc/mounts.h"
+
+/* Returns the directory of a control group, by its line of /proc/PID/cgroup, such as
+ * "4:memory:/path". Modifies the line. The caller frees the path. NULL: `mounts` doesn't have this
+ * hierarchy. */
+char *cgroup_find_directory(const struct mount_table *mounts, char *line);
+
+/* Returns the processors that the control group of a process permits, such as "0-3,8", as the
+ * kernel writes them. The caller frees the text. NULL: no control group limits them. */
+char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
+
+/* Returns how many bytes of memory a process and its children can get until a limit of their
+ * control groups, or of a parent group, is reached. UINT64_MAX: there is no limit. */
+uint64_t cgroup_memory_left(pid_t pid);
+
+/* Returns how many more processes and threads the control group of a process permits (pids.max).
+ * Its parent groups don't count. UINT64_MAX: there is no limit. */
+uint64_t cgroup_tasks_left(pid_t pid);
+
+/* Returns the path of a file that limits the memory or the processor time of a process, in a
+ * control group or parent group that this process is not in. The caller frees it. NULL: no such
+ * limit. */
+char *cgroup_find_limit(pid_t pid);

@@ -1,9 +1,0 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#pragma once
-
-#include "basic/error.h"
-#include "criu/inside/core/calls.h"
-
-/* Adds a system call that a restored process makes just before it runs (criu/inside/core/calls.h).
- * "disk-full", "system". */
-int criu_images_add_call(int directory, const struct call_record *call, struct error *error);

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The files of a local directory as blobs.
+ *
+ * With a fast disk, allocating pages for the page cache and copying from them takes longer than the
+ * reading itself, so large reads go past it (O_DIRECT, open(2)). The cache is better for data that
+ * it has already, and with a slow or busy disk: then it costs no time, and other restores of the
+ * same snapshot needn't read the data again.
+ *
+ * Many containers and some machines forbid io_uring(7). There each read blocks, and more threads
+ * keep the disk busy instead.
+ */
+#pragma once
+
+#include "data/blob/blob.h"
+
+/* `directory` remains the caller's. Only blob_open() uses it. */
+struct blobs *blobs_of_directory(int directory);

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/bulk/plan.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "data/copy/engine.h"
+
+enum {
+    SLICE_EXTENTS = 16,
+    SLICE_EXTENTS_MAXIMUM = 256, /* a slice has more than the former only to fill a run */
+    FLIGHT_BYTES_MAXIMUM = 1 << 30,
+
+    LOCAL_RUN_BYTES = 1 << 20, /* stays in the cache of the processor until the sink has it */
+    QUEUED_READS = 8,          /* of each thread, with io_uring */
+
+    /* A remote store answers late, and slowly on each connection. Its speed comes from the number
+     * of reads, so they are smaller if a load would otherwise have too few. */
+    REMOTE_READS = 128,
+    REMOTE_RUN_MINIMUM = 256 << 10,
+    REMOTE_RUN_MAXIMUM = 8 << 20,
+};
+
+unsigned bulk_threads(const struct bulk *bulk, enum blob_access access)
+{
+    unsigned threads = 0;
+
+    for (size_t i = 0; threads == 0 && i < bulk->index.shards.count; i++) {
+        if (bulk->shards[i] && bulk->blobs->ops->threads)
+            threads = bulk->blobs->ops->threads(bulk->shards[i], access);
+    }
+    return copy_threads(threads);
+}
+
+static uint64_t length_in_object(const struct load_plan *plan, const struct extent *extent)
+{
+    return plan->counts_stored ? extent_padded(extent) : extent->length;
+}
+
+static int select_extents(const struct extent_index *index, const struct bulk_load *load,
+                          struct load_plan *plan, uint64_t *ret_stored, struct error *error)
+{
+    uint64_t stored = 0, total = 0;
+
+    for (const struct extent *extent = index->extents; extent < index->extents + index->count;
+         extent++) {
+        int r = load->filter ? load->filter(load->context, extent, error) : 1;
+
+        if (r < 0)
+            return r;
+        if (r == 0 || length_in_object(plan, extent) == 0)
+            continue;
+        if (__builtin_add_overflow(total, length_in_object(plan, extent), &total))
+            return error_set(error, "snapshot-extents", EBADMSG, "The extents are too long");
+        plan->extents[plan->count++] = *extent;
+        stored += extent_padded(extent);
+        if (extent->form != EXTENT_ZERO)
+            plan->buffer_size = MAX(plan->buffer_size, extent->length);
+    }
+    *ret_stored = stored;
+    return 0;
+}
+
+static void divide_into_slices(struct load_plan *plan)
+{
+    uint64_t stored = 0;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        size_t count = i + 1 - plan->starts[plan->slices];
+
+        plan->sizes[plan->slices] += length_in_object(plan, &plan->extents[i]);
+        stored += extent_padded(&plan->extents[i]);
+        if (i + 1 == plan->count || count == SLICE_EXTENTS_MAXIMUM ||
+            (count >= SLICE_EXTENTS && stored >= plan->run_bytes)) {
+            plan->starts[++plan->slices] = i + 1;
+            stored = 0;
+        }
+    }
+}
+
+int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct load_plan *plan,
+                   struct error *error)
+{
+    const bool remote = bulk->blobs->remote;
+    const size_t slices = bulk->index.count / SLICE_EXTENTS + 2;
+    uint64_t stored = 0;
+    unsigned reads;
+    int r;
+
+    plan->buffer_size = EXTENT_ALIGNMENT;
+    plan->counts_stored = !load->sink.write;
+    plan->into_sink = load->sink.buffer && !remote;
+    plan->extents = calloc(bulk->index.count + 1, sizeof *plan->extents);
+    plan->starts = calloc(slices, sizeof *plan->starts);
+    plan->sizes = calloc(slices, sizeof *plan->sizes);
+    if (!plan->extents || !plan->starts || !plan->sizes)
+        return error_set(error, "out-of-memory", ENOMEM, "The snapshot has too many extents");
+    r = select_extents(&bulk->index, load, plan, &stored, error);
+    if (r < 0)
+        return r;
+    if (remote)
+        plan->run_bytes =
+            MIN(MAX(stored / REMOTE_READS / 2, REMOTE_RUN_MINIMUM), REMOTE_RUN_MAXIMUM);
+    else /* the buffer of a sink takes one extent */
+        plan->run_bytes = plan->into_sink ? 0 : LOCAL_RUN_BYTES;
+    plan->buffer_size = roundup(MAX(plan->buffer_size, plan->run_bytes), (size_t)EXTENT_ALIGNMENT);
+    divide_into_slices(plan);
+    plan->threads = load->threads ? copy_threads(load->threads) : bulk_threads(bulk, load->access);
+    plan->threads = (unsigned)MIN(plan->threads, plan->slices);
+    reads =
+        remote ? REMOTE_READS : plan->threads * (load->access == BLOB_QUEUED ? QUEUED_READS : 1);
+    plan->buffers = (unsigned)MIN(reads, FLIGHT_BYTES_MAXIMUM / plan->buffer_size);
+    return 0;
+}
+
+void load_plan_done(struct load_plan *plan)
+{
+    free(plan->extents);
+    free(plan->starts);
+    free(plan->sizes);
+}
+
+static bool continues_run(const struct load_plan *plan, const struct extent_run *run,
+                          const struct extent *extent)
+{
+    return extent->form == EXTENT_ZERO || !run->stored ||
+           (extent->shard == run->stored->shard &&
+            extent->offset == run->stored->offset + run->bytes &&
+            run->bytes + extent_padded(extent) <= plan->run_bytes);
+}
+
+struct extent_run load_plan_run(const struct load_plan *plan, size_t slice, uint64_t offset)
+{
+    const struct extent *end = plan->extents + plan->starts[slice + 1];
+    struct extent_run run = {.first = plan->extents + plan->starts[slice]};
+
+    while (offset > 0)
+        offset -= length_in_object(plan, run.first++);
+    for (run.end = run.first; run.end < end && continues_run(plan, &run, run.end); run.end++) {
+        if (!run.stored && run.end->form != EXTENT_ZERO)
+            run.stored = run.end;
+        run.bytes += extent_padded(run.end);
+        run.length += length_in_object(plan, run.end);
+    }
+    return run;
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Creates the bulk data of a new snapshot. The data does not pass through these functions: the copy
+ * engine and the GPU workers write it directly to the shards and calculate its checksums. The
+ * process that owns the snapshot only registers the extents.
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/error.h"
+#include "data/copy/compression.h"
+#include "data/format/extents.h"
+
+#define BULK_DIRECTORY "bulk"
+#define BULK_INDEX "bulk/index"
+
+struct bulk_writer;
+
+/* Creates the directory `bulk` beneath `directory`, which remains the caller's and must outlive the
+ * writer. "snapshot-write", "disk-full". */
+int bulk_writer_new(int directory, struct bulk_writer **ret_writer, struct error *error);
+
+/* How jobs that start later compress their data (data/bulk/sink.h). By default they don't. */
+void bulk_writer_set_compression(struct bulk_writer *writer, enum compression compression);
+enum compression bulk_writer_compression(const struct bulk_writer *writer);
+
+/* Lends `count` shards with consecutive numbers, from `ret_first` on, to one job. No other job gets
+ * them before they are returned, so jobs that run at the same time never write to the same file.
+ * Creates files where too few are free. All together there are at most MANIFEST_SHARDS_MAXIMUM.
+ * "snapshot-write", "disk-full". */
+int bulk_writer_lend(struct bulk_writer *writer, unsigned count, unsigned *ret_first,
+                     struct error *error);
+
+/* Ends a loan: nothing writes to these shards any more. A later job may append to them. */
+void bulk_writer_return(struct bulk_writer *writer, unsigned first, unsigned count);
+
+/* Returns a descriptor of a lent shard for pwrite(2), which other processes may inherit. The writer
+ * closes it. Bytes that belong to no extent must remain zero. */
+int bulk_writer_shard(const struct bulk_writer *writer, unsigned shard);
+
+/* Moves the file `path` beneath `from` to the snapshot as a further shard, and returns its number.
+ * It must be on the same file system. Descriptors of the file stay valid. "snapshot-write". */
+int bulk_writer_adopt(struct bulk_writer *writer, int from, const char *path, struct error *error);
+
+/* Registers an extent. Extents may come in any order; bulk_writer_finish() checks them. After that
+ * no extent can be added ("snapshot-extents"). */
+int bulk_writer_add(struct bulk_writer *writer, const struct extent *extent, struct error *error);
+
+/* Writes the index, after all data was written to the shards. Further calls have no effect. Codes
+ * of data/format/extents.h, "snapshot-write", "disk-full", "out-of-memory". */
+int bulk_writer_finish(struct bulk_writer *writer, struct error *error);
+
+/* Whether `path` is one of the shards. `writer` may be NULL. */
+bool bulk_writer_has_shard(const struct bulk_writer *writer, const char *path);
+
+/* Returns the member "bulk" of the manifest, as a new reference. */
+json_t *bulk_writer_json(const struct bulk_writer *writer);
+
+/* Frees the writer, but does not remove any files. `writer` may be NULL. */
+void bulk_writer_free(struct bulk_writer *writer);
+
+DEFINE_CLEANUP(free_bulk_writer, struct bulk_writer *, bulk_writer_free)

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/snapshot/pin.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/file.h"
+#include "base/basic/interrupt.h"
+#include "base/basic/ipc.h"
+#include "base/basic/leaf.h"
+#include "base/basic/text.h"
+#include "base/proc/maps.h"
+#include "data/blob/blob.h"
+#include "data/format/layout.h"
+#include "data/format/manifest.h"
+
+enum { CHECK_MSEC = 100 };
+
+struct pin {
+    const struct snapshot *snapshot;
+    unsigned seconds;
+};
+
+/* The length comes from the manifest, whose sum was checked against the limit. */
+static int lock_file(int directory, const struct manifest_file *file)
+{
+    CLEANUP(close_fd) int fd = file_open_beneath(directory, file->path, O_RDONLY | O_NONBLOCK, 0);
+    struct stat st;
+    void *memory;
+
+    if (fd < 0 || file->bytes == 0)
+        return fd < 0 ? fd : 0;
+    if (fstat(fd, &st) < 0 || !S_ISREG(st.st_mode))
+        return -EBADMSG;
+    memory = mmap(NULL, file->bytes, PROT_READ, MAP_SHARED, fd, 0);
+    /* Sanitizers replace mlock() by a function that does nothing. */
+    return memory == MAP_FAILED || syscall(SYS_mlock, memory, file->bytes) < 0 ? -errno : 0;
+}
+
+/* The process must not keep the pipes, locks or directory of its caller in use. */
+static void detach_from_caller(int socket, int directory)
+{
+    CLEANUP(close_fd) int score = -1;
+
+    fd_close_others(0, (const int[]){socket, directory}, 2);
+    (void)!chdir("/");
+    (void)prctl(PR_SET_NAME, "snapshot-pin");
+    (void)signal(SIGTERM, SIG_DFL);
+    score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+    (void)!write(score, "1000", 4);
+}
+
+static int keep_files_locked(int socket, void *context)
+{
+    const struct pin *pin = context;
+    const struct manifest *manifest = snapshot_contents(pin->snapshot);
+    /* The descriptor of the caller has a lock that prevents the deletion of the snapshot. */
+    int directory = openat(snapshot_directory(pin->snapshot), ".", O_PATH | O_CLOEXEC), r = 0;
+    uint64_t start;
+
+    if (directory < 0)
+        return 1;
+    detach_from_caller(socket, directory);
+    for (size_t i = 0; r == 0 && i < manifest->file_count; i++)
+        r = lock_file(directory, &manifest->files[i]);
+    if (ipc_send(socket, &r, sizeof r, NULL, 0) < 0 || r < 0)
+        return 1;
+    start = clock_now_usec();
+    while (clock_seconds_since(start) < pin->seconds &&
+           faccessat(directory, SNAPSHOT_MANIFEST, F_OK, 0) == 0)
+        clock_sleep_msec(1000);
+    return 0;
+}
+
+static int check_lock_limit(const struct snapshot *snapshot, unsigned percent, struct error *error)
+{
+    uint64_t limit = memory_statistic("MemTotal") / 100 * percent;
+    uint64_t locked = memory_statistic("Mlocked"), left = limit > locked ? limit - locked : 0;
+    CLEANUP(free_ptr) char *needed = text_bytes(snapshot_bytes(snapshot));
+    CLEANUP(free_ptr) char *permitted = text_bytes(left);
+
+    if (snapshot_bytes(snapshot) <= left)
+        return 0;
+    return error_set(error, "prefetch-pin", ENOMEM, "%s@%s has %s, and %s more may be locked",
+                     snapshot_id(snapshot), snapshot_version(snapshot), needed, permitted);
+}
+
+int snapshot_pin(const struct snapshot *snapshot, unsigned seconds, unsigned percent,
+                 struct error *error)
+{
+    CLEANUP(leaf_abandon) struct leaf leaf = LEAF_INIT;
+    int result = -ECHILD, r;
+
+    if (snapshot_blobs(snapshot)->remote)
+        return error_set(error, "prefetch-pin", 0, "The files of %s are not on this machine",
+                         snapshot_path(snapshot));
+    r = check_lock_limit(snapshot, percent, error);
+    if (r == 0)
+        r = leaf_start(keep_files_locked, &(struct pin){snapshot, seconds}, LEAF_OUTLIVES_PARENT,
+                       &leaf, error);
+    while (r == 0 &&
+           ipc_receive(leaf.socket, &result, sizeof result, NULL, 0, CHECK_MSEC) == -EAGAIN)
+        r = interrupt_check(error);
+    if (r < 0)
+        return r;
+    if (result == -ECHILD)
+        return error_set(error, "prefetch-pin", 0,
+                         "The process that locks %s@%s was killed, probably at a memory limit",
+                         snapshot_id(snapshot), snapshot_version(snapshot));
+    if (result < 0)
+        return error_set(error, "prefetch-pin", result, "Can't lock %s@%s in memory",
+                         snapshot_id(snapshot), snapshot_version(snapshot));
+    leaf.pid = -1; /* it continues */
+    return 0;
+}

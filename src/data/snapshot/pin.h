@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps a snapshot in the page cache for a while (mlock(2)). Otherwise other files displace it,
+ * such as those of an image that is being pulled. */
+#pragma once
+
+#include "data/snapshot/snapshot.h"
+
+/*
+ * Starts a process that locks all files of the snapshot in memory, and returns when it has done so.
+ * The process outlives the caller. It ends after `seconds`, or a second after the snapshot was
+ * deleted, and the kernel ends it first if memory runs out. Call snapshot_prefetch() before, which
+ * reads faster. Errors: "prefetch-pin" if all locked memory of the machine would exceed `percent`
+ * of its memory, if the kernel refuses, or if the store is remote; "interrupted", "system".
+ */
+int snapshot_pin(const struct snapshot *snapshot, unsigned seconds, unsigned percent,
+                 struct error *error);

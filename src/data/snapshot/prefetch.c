@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/snapshot/prefetch.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/proc/maps.h"
+#include "data/bulk/load.h"
+#include "data/copy/file.h"
+#include "data/copy/helper.h"
+#include "data/format/manifest.h"
+
+/* More threads than processors, because they spend their time waiting for the disk. */
+enum { THREADS = 16 };
+
+struct prefetch {
+    const struct snapshot *snapshot;
+    const struct progress *progress;
+    uint64_t done; /* bytes of the earlier steps */
+};
+
+/* Extents can share data, which is then counted more than once. So this never reports the end. */
+static void report_prefetched(void *context, uint64_t done, uint64_t total)
+{
+    const struct prefetch *prefetch = context;
+
+    total = snapshot_bytes(prefetch->snapshot);
+    if (prefetch->done + done < total)
+        progress_update(prefetch->progress, prefetch->done + done, total);
+}
+
+static int discard_data(void *context, struct copy_request *request)
+{
+    (void)context;
+    (void)request;
+    return 0;
+}
+
+/* All files except the shards are in a local directory, whatever the store is. */
+static int read_local_files(struct prefetch *prefetch, const struct progress *progress,
+                            struct error *error)
+{
+    static const struct copy_endpoint_ops nowhere = {.submit = discard_data};
+    const struct manifest *manifest = snapshot_contents(prefetch->snapshot);
+    CLEANUP(free_ptr) const char **paths = allocate((manifest->file_count + 1) * sizeof *paths);
+    CLEANUP(free_ptr) uint64_t *sizes = allocate((manifest->file_count + 1) * sizeof *sizes);
+    struct copy_files files = {.directory = snapshot_directory(prefetch->snapshot), .paths = paths};
+    const struct copy_job job = {.sizes = sizes,
+                                 .count = manifest->file_count,
+                                 .source = copy_source_files(&files),
+                                 .sink = {.ops = &nowhere},
+                                 .threads = THREADS,
+                                 .progress = progress};
+    int r;
+
+    for (size_t i = 0; i < manifest->file_count; i++) {
+        paths[i] = manifest->files[i].path;
+        sizes[i] = manifest->files[i].shard ? 0 : manifest->files[i].bytes;
+    }
+    r = copy_run(&job, error);
+    for (size_t i = 0; i < manifest->file_count; i++)
+        prefetch->done += sizes[i];
+    return r;
+}
+
+static int run_prefetch(void *context, const struct progress *progress, struct error *error)
+{
+    struct prefetch prefetch = {.snapshot = context, .progress = progress};
+    const struct progress part = {.update = report_prefetched, .context = &prefetch};
+    const struct bulk_load load = {.access = BLOB_CACHED, .threads = THREADS, .progress = &part};
+    CLEANUP(free_bulk) struct bulk *bulk = NULL;
+    int r = read_local_files(&prefetch, &part, error);
+
+    if (r == 0)
+        r = snapshot_open_bulk(prefetch.snapshot, &bulk, error);
+    if (r == 0)
+        r = bulk_load(bulk, &load, error);
+    if (r == 0)
+        progress_update(progress, snapshot_bytes(context), snapshot_bytes(context));
+    return r;
+}
+
+int snapshot_prefetch(const struct snapshot *snapshot, const struct progress *progress,
+                      struct error *error)
+{
+    uint64_t available = memory_available();
+
+    if (snapshot_bytes(snapshot) > available) {
+        CLEANUP(free_ptr) char *needed = text_bytes(snapshot_bytes(snapshot));
+        CLEANUP(free_ptr) char *there = text_bytes(available);
+
+        return error_set(error, "prefetch-memory", ENOMEM, "%s@%s has %s, and %s are available",
+                         snapshot_id(snapshot), snapshot_version(snapshot), needed, there);
+    }
+    return helper_run(run_prefetch, (void *)(uintptr_t)snapshot, progress, error);
+}

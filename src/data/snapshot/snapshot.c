@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/snapshot/snapshot.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/mount.h>
+#include <sys/stat.h>
+
+#include "base/basic/file.h"
+#include "base/basic/installation.h"
+#include "base/basic/mount.h"
+#include "base/basic/text.h"
+#include "data/blob/file.h"
+#include "data/bulk/bulk.h"
+#include "data/format/layout.h"
+#include "data/format/manifest.h"
+#include "data/snapshot/fetch.h"
+#include "data/snapshot/restore-view.h"
+#include "data/store/staging.h"
+#include "data/store/store.h"
+#include "data/store/version.h"
+
+struct snapshot {
+    int directory;                /* of the version, with its lease; or the copy in `staging` */
+    struct store_version *remote; /* the lease of a remote store; else NULL */
+    struct staging staging;
+    struct restore_view view; /* without one, files are read from `directory` */
+    struct blobs *blobs;
+    struct blobs *view_blobs; /* NULL: there is no view, or it lacks the shards */
+    char *path;
+    char *id;
+    char *version;
+    struct manifest *manifest;
+};
+
+/* Takes ownership of `fd`. */
+static int open_local(struct snapshot *snapshot, int fd, struct error *error)
+{
+    snapshot->directory = fd;
+    snapshot->blobs = blobs_of_directory(fd);
+    snapshot->path = fd_path(fd);
+    if (!snapshot->path)
+        snapshot->path = text_format("/proc/self/fd/%d", fd);
+    return error_wrap(error, manifest_load(snapshot->blobs, &snapshot->manifest, error), "%s",
+                      snapshot->path);
+}
+
+/* Takes ownership of `version`. */
+static int open_remote(struct snapshot *snapshot, struct store_version *version,
+                       struct error *error)
+{
+    int r = staging_make(version->store, &snapshot->staging, error);
+
+    snapshot->remote = version;
+    if (r < 0)
+        return r;
+    snapshot->directory = steal_fd(&snapshot->staging.directory);
+    snapshot->blobs = version->store->ops->blobs(version);
+    snapshot->path = version_location(version->store, snapshot->id, snapshot->version);
+    r = manifest_load(snapshot->blobs, &snapshot->manifest, error);
+    if (r == 0)
+        r = snapshot_fetch(snapshot->blobs, snapshot->manifest, snapshot->directory, error);
+    return error_wrap(error, r, "%s", snapshot->path);
+}
+
+int store_materialize(struct store *store, const char *reference, struct snapshot **ret_snapshot,
+                      struct error *error)
+{
+    CLEANUP(free_snapshot) struct snapshot *snapshot = allocate(sizeof *snapshot);
+    CLEANUP(close_version) struct store_version *version = NULL;
+    int r;
+
+    *snapshot =
+        (struct snapshot){.directory = -1, .staging = STAGING_INIT, .view = RESTORE_VIEW_INIT};
+    /* A snapshot may have been moved, so its name in the store overrides the manifest's. */
+    r = snapshot_reference_parse(reference, &snapshot->id, &snapshot->version, error);
+    if (r == 0 && !snapshot->version)
+        r = store_newest(store, snapshot->id, &snapshot->version, error);
+    if (r == 0)
+        r = store->ops->lease(store, snapshot->id, snapshot->version, &version, error);
+    if (r != 0)
+        return r;
+    r = version->directory < 0 ? open_remote(snapshot, STEAL_PTR(version), error)
+                               : open_local(snapshot, steal_fd(&version->directory), error);
+    if (r < 0)
+        return r;
+    *ret_snapshot = STEAL_PTR(snapshot);
+    return 0;
+}
+
+const char *snapshot_path(const struct snapshot *snapshot)
+{
+    return snapshot->path;
+}
+
+int snapshot_directory(const struct snapshot *snapshot)
+{
+    return snapshot->view.root >= 0 ? snapshot->view.root : snapshot->directory;
+}
+
+int snapshot_stored(const struct snapshot *snapshot)
+{
+    return snapshot->directory;
+}
+
+struct blobs *snapshot_blobs(const struct snapshot *snapshot)
+{
+    return snapshot->view_blobs ? snapshot->view_blobs : snapshot->blobs;
+}
+
+int snapshot_open_lock(const struct snapshot *snapshot)
+{
+    CLEANUP(free_ptr)
+    char *path =
+        text_format("%s/%s@%s.lock", installation_run_directory(), snapshot->id, snapshot->version);
+    int r;
+
+    if (!snapshot->remote)
+        return file_open_beneath(snapshot->directory, "criu", O_RDONLY | O_DIRECTORY, 0);
+    /* Each process has its own copy of a remote snapshot. */
+    r = directory_create_all(installation_run_directory(), 0700);
+    if (r < 0)
+        return r;
+    r = open(path, O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return r < 0 ? -errno : r;
+}
+
+int snapshot_create_view(struct snapshot *snapshot, struct error *error)
+{
+    int r = restore_view_create(snapshot->directory, snapshot->manifest, &snapshot->view, error);
+
+    if (r == 0 && !snapshot->remote)
+        snapshot->view_blobs = blobs_of_directory(snapshot->view.root);
+    return r;
+}
+
+int snapshot_check_view(struct snapshot *snapshot, struct error *error)
+{
+    return restore_view_check(&snapshot->view, error);
+}
+
+int snapshot_protect_view(const struct snapshot *snapshot, int users)
+{
+    return mount_add_attributes(snapshot->view.root, MOUNT_ATTR_RDONLY, users, AT_RECURSIVE);
+}
+
+const char *snapshot_id(const struct snapshot *snapshot)
+{
+    return snapshot->id;
+}
+
+const char *snapshot_version(const struct snapshot *snapshot)
+{
+    return snapshot->version;
+}
+
+const char *snapshot_created(const struct snapshot *snapshot)
+{
+    return snapshot->manifest->created;
+}
+
+uint64_t snapshot_bytes(const struct snapshot *snapshot)
+{
+    return snapshot->manifest->bytes;
+}
+
+const json_t *snapshot_manifest(const struct snapshot *snapshot)
+{
+    return snapshot->manifest->json;
+}
+
+const struct manifest *snapshot_contents(const struct snapshot *snapshot)
+{
+    return snapshot->manifest;
+}
+
+int snapshot_open_file(const struct snapshot *snapshot, const char *path)
+{
+    CLEANUP(close_fd) int fd = -1;
+    struct stat st;
+
+    /* A file that the manifest does not list is never verified. */
+    if (!manifest_find(snapshot->manifest, path))
+        return -ENOENT;
+    /* Other users may have put a FIFO or a terminal there. Opening it must not block or have
+     * effects. */
+    fd = file_open_beneath(snapshot_directory(snapshot), path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
+    if (fd < 0)
+        return fd;
+    if (fstat(fd, &st) < 0)
+        return -errno;
+    return S_ISREG(st.st_mode) ? steal_fd(&fd) : -EINVAL;
+}
+
+int snapshot_open_bulk(const struct snapshot *snapshot, struct bulk **ret_bulk, struct error *error)
+{
+    return bulk_open(snapshot_blobs(snapshot), snapshot->manifest, ret_bulk, error);
+}
+
+void snapshot_free(struct snapshot *snapshot)
+{
+    if (!snapshot)
+        return;
+    blobs_free(snapshot->view_blobs);
+    blobs_free(snapshot->blobs);
+    restore_view_done(&snapshot->view);
+    close_fd(&snapshot->directory);
+    staging_remove(&snapshot->staging);
+    close_version(&snapshot->remote);
+    manifest_free(snapshot->manifest);
+    free(snapshot->path);
+    free(snapshot->id);
+    free(snapshot->version);
+    free(snapshot);
+}

@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/snapshot/writer.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/basic/clock.h"
+#include "base/basic/fault.h"
+#include "base/basic/file.h"
+#include "base/basic/json-build.h"
+#include "base/basic/text.h"
+#include "data/bulk/writeback.h"
+#include "data/bulk/writer.h"
+#include "data/format/layout.h"
+#include "data/format/manifest.h"
+#include "data/snapshot/seal-ahead.h"
+#include "data/snapshot/seal.h"
+#include "data/store/ops.h"
+#include "data/store/staging.h"
+#include "data/store/store.h"
+#include "data/store/version.h"
+
+struct snapshot_writer {
+    struct store *store;
+    struct store_upload *upload;
+    struct staging staging; /* used if the upload has no directory of its own */
+    int directory;          /* for the files: that of the upload or of `staging` */
+    char *id;
+    char *path;
+    unsigned threads;
+    enum compression compression;
+    bool published;
+    struct seal seal;
+    struct bulk_writer *bulk; /* NULL: no bulk data */
+    struct seal_ahead *ahead; /* NULL: not started */
+    struct leaf writeback;
+};
+
+static int open_upload(struct snapshot_writer *writer, const char *version, struct error *error)
+{
+    int r = writer->store->ops->begin(writer->store, writer->id, version, &writer->upload, error);
+
+    if (r < 0)
+        return r;
+    writer->directory = writer->upload->directory;
+    if (writer->directory < 0) {
+        r = staging_make(writer->store, &writer->staging, error);
+        if (r < 0)
+            return r;
+        writer->directory = writer->staging.directory;
+    }
+    writer->path = fd_path(writer->directory);
+    if (!writer->path)
+        writer->path = text_format("/proc/self/fd/%d", writer->directory);
+    return fault_point("image-begin", error);
+}
+
+int store_begin(struct store *store, const char *id, const char *version,
+                struct snapshot_writer **ret_writer, struct error *error)
+{
+    CLEANUP(free_snapshot_writer) struct snapshot_writer *writer = NULL;
+    uint64_t number;
+    int r = snapshot_id_check(id, error);
+
+    if (r < 0)
+        return r;
+    if (version && snapshot_version_parse(version, &number) < 0)
+        return error_set(error, "snapshot-id", EINVAL,
+                         "'%s' is not a valid version: use a number from 1, without leading zeros",
+                         version);
+    writer = allocate(sizeof *writer);
+    writer->store = store;
+    writer->staging = STAGING_INIT;
+    writer->directory = -1;
+    writer->writeback = LEAF_INIT;
+    writer->id = text_copy(id);
+    r = open_upload(writer, version, error);
+    if (r < 0)
+        return r;
+    *ret_writer = STEAL_PTR(writer);
+    return 0;
+}
+
+int snapshot_writer_directory(const struct snapshot_writer *writer)
+{
+    return writer->directory;
+}
+
+const char *snapshot_writer_path(const struct snapshot_writer *writer)
+{
+    return writer->path;
+}
+
+void snapshot_writer_set_compression(struct snapshot_writer *writer, enum compression compression)
+{
+    writer->compression = compression;
+}
+
+int snapshot_writer_begin_bulk(struct snapshot_writer *writer, struct bulk_writer **ret_bulk,
+                               struct error *error)
+{
+    int r = writer->bulk ? 0 : bulk_writer_new(writer->directory, &writer->bulk, error);
+
+    if (r < 0)
+        return r;
+    bulk_writer_set_compression(writer->bulk, writer->compression);
+    *ret_bulk = writer->bulk;
+    return 0;
+}
+
+const char *snapshot_writer_id(const struct snapshot_writer *writer)
+{
+    return writer->id;
+}
+
+const char *snapshot_writer_version(const struct snapshot_writer *writer)
+{
+    return writer->upload->version;
+}
+
+uint64_t snapshot_writer_bytes(const struct snapshot_writer *writer)
+{
+    return writer->seal.bytes;
+}
+
+int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struct error *error)
+{
+    assert(!writer->ahead);
+    writer->writeback = writeback_start(writer->directory);
+    return seal_ahead_start(images, &writer->ahead, error);
+}
+
+int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
+                         const struct progress *progress, struct error *error)
+{
+    int r = writer->bulk ? bulk_writer_finish(writer->bulk, error) : 0;
+
+    if (r == 0)
+        r = writeback_finish(&writer->writeback, progress, error);
+    if (r < 0)
+        return r;
+    writer->threads = threads;
+    if (writer->ahead && !writer->seal.ahead)
+        seal_ahead_finish(writer->ahead);
+    writer->seal.bulk = writer->bulk;
+    writer->seal.ahead = writer->ahead;
+    /* Bulk data has its checksums. The few other bytes would not show what takes the time. */
+    return seal_update(&writer->seal, writer->directory, threads, writer->bulk ? NULL : progress,
+                       error);
+}
+
+static json_t *checksum_json(void)
+{
+    return json_build("{s:s, s:i}", "name", MANIFEST_CHECKSUM, "block", DIGEST_BLOCK);
+}
+
+/* Creates the manifest. The most useful members come first and the long lists last, for people who
+ * read it. */
+static json_t *build_manifest(const struct snapshot_writer *writer, const json_t *given)
+{
+    static const char *const own[] = {"bytes", "checksum", "directories", "files", "bulk"};
+    const char *created = json_string_value(json_object_get(given, "created"));
+    CLEANUP(free_ptr) char *now = clock_date();
+    int format = writer->bulk ? MANIFEST_FORMAT_BULK : MANIFEST_FORMAT_PLAIN;
+    json_t *whole =
+        json_build("{s:i, s:s, s:s, s:s}", "format", format, "id", writer->id, "version",
+                   writer->upload->version, "created", created ? created : now);
+    json_t *copy = json_copy((json_t *)(uintptr_t)given); /* shallow: `given` stays as it is */
+
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+        (void)json_object_del(copy, own[i]);
+    (void)json_object_update_missing(whole, copy);
+    json_decref(copy);
+    if (writer->bulk)
+        (void)json_object_set_new(whole, "bulk", bulk_writer_json(writer->bulk));
+    (void)json_object_set_new(whole, "bytes", json_integer((json_int_t)writer->seal.bytes));
+    (void)json_object_set_new(whole, "checksum", checksum_json());
+    (void)json_object_set_new(whole, "directories", seal_directories_json(&writer->seal));
+    (void)json_object_set_new(whole, "files", seal_files_json(&writer->seal));
+    return whole;
+}
+
+/* Formats the manifest, and parses it again, so that no snapshot with an unreadable manifest is
+ * published. */
+static int format_manifest(const struct snapshot_writer *writer, const json_t *given,
+                           char **ret_text, struct error *error)
+{
+    json_t *whole = json_is_object(given) ? build_manifest(writer, given) : NULL;
+    CLEANUP(free_ptr) char *text = whole ? json_dumps(whole, JSON_INDENT(1)) : NULL;
+    struct manifest *manifest = NULL;
+    int r;
+
+    json_decref(whole);
+    if (!text)
+        return error_set(error, "snapshot-manifest", EINVAL, "Can't write the manifest");
+    r = manifest_parse(text, strlen(text), &manifest, error);
+    if (r < 0)
+        return r;
+    manifest_free(manifest);
+    *ret_text = STEAL_PTR(text);
+    return 0;
+}
+
+/* Sends a file to a remote store, one part at a time. */
+static int send_file(const struct snapshot_writer *writer, const struct sealed_file *file,
+                     char *buffer, struct error *error)
+{
+    CLEANUP(close_fd)
+    int fd = file_open_beneath(writer->directory, file->path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
+    uint64_t size = (uint64_t)file->stat.st_size, offset = 0;
+
+    if (fd < 0)
+        return error_set(error, "snapshot-read", fd, "Can't read '%s'", file->path);
+    /* An empty file also needs one call, which creates it in the store. */
+    do {
+        size_t part = size - offset < STORE_PART_BYTES ? (size_t)(size - offset) : STORE_PART_BYTES;
+        ssize_t n = pread(fd, buffer, part, (off_t)offset);
+        int r;
+
+        if (n != (ssize_t)part)
+            return error_set(error, "snapshot-read", n < 0 ? errno : EIO, "Can't read '%s'",
+                             file->path);
+        r = writer->upload->put(writer->upload, file->path, offset, buffer, part, error);
+        if (r < 0)
+            return r;
+        offset += part;
+    } while (offset < size);
+    return 0;
+}
+
+static int send_files(const struct snapshot_writer *writer, struct error *error)
+{
+    CLEANUP(free_ptr) char *buffer = malloc(STORE_PART_BYTES);
+
+    if (!buffer)
+        return error_set(error, "out-of-memory", ENOMEM, "No memory to send a snapshot");
+    for (size_t i = 0; i < writer->seal.count; i++) {
+        int r = send_file(writer, &writer->seal.files[i], buffer, error);
+
+        if (r < 0)
+            return r;
+    }
+    return 0;
+}
+
+int snapshot_writer_publish(struct snapshot_writer *writer, const json_t *manifest,
+                            struct error *error)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+    CLEANUP(free_ptr) char *sum = NULL;
+    /* Files may have been added or changed since the last call. */
+    int r = snapshot_writer_seal(writer, writer->threads, NULL, error);
+
+    if (r < 0)
+        return r;
+    r = format_manifest(writer, manifest, &text, error);
+    if (r < 0)
+        return r;
+    sum = manifest_sum(text, strlen(text));
+    if (!sum)
+        return error_set(error, "out-of-memory", ENOMEM, "No memory for a checksum");
+    r = writer->upload->put ? send_files(writer, error)
+                            : seal_sync_directories(&writer->seal, writer->directory, error);
+    if (r == 0)
+        r = writer->store->ops->publish(writer->upload, text, sum, error);
+    if (r < 0)
+        return r;
+    writer->published = true;
+    free(writer->path);
+    writer->path = writer->upload->directory < 0 ? NULL : fd_path(writer->directory);
+    if (!writer->path)
+        writer->path = version_location(writer->store, writer->id, writer->upload->version);
+    return 0;
+}
+
+bool snapshot_writer_is_published(const struct snapshot_writer *writer)
+{
+    return writer && writer->published;
+}
+
+void snapshot_writer_free(struct snapshot_writer *writer)
+{
+    if (!writer)
+        return;
+    leaf_abandon(&writer->writeback);
+    seal_done(&writer->seal);
+    seal_ahead_free(writer->ahead);
+    bulk_writer_free(writer->bulk);
+    /* This comes after all open files are closed: NFS keeps deleted files that are still open, and
+     * the directory could not be removed. */
+    if (writer->published)
+        staging_remove(&writer->staging);
+    else
+        staging_withdraw(&writer->staging);
+    if (writer->upload)
+        writer->store->ops->free_upload(writer->upload);
+    free(writer->id);
+    free(writer->path);
+    free(writer);
+}

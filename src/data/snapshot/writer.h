@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Writes a new snapshot. The caller creates files in
+ * a local directory. They are then sealed, which calculates checksums and writes them to the disk,
+ * and published in one step. Until snapshot_writer_publish() succeeds, the snapshot is not visible,
+ * even if this process is killed.
+ *
+ * Codes: "snapshot-id", "disk-full", "snapshot-write", "snapshot-read", "snapshot-content",
+ * "snapshot-exists", "snapshot-manifest".
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/error.h"
+#include "data/copy/compression.h"
+#include "data/copy/progress.h"
+
+struct snapshot_writer;
+struct bulk_writer;
+struct store;
+
+/* Begins a new snapshot, and removes the leftovers of writers of this id that have died. `version`
+ * NULL: reserves the next version for this writer. The store must outlive the writer.
+ * "snapshot-exists": the version already exists. */
+int store_begin(struct store *store, const char *id, const char *version,
+                struct snapshot_writer **ret_writer, struct error *error);
+
+/* Returns a descriptor of the directory for the files. It belongs to the writer. Only regular files
+ * and directories are allowed, and the names manifest.json and manifest.sum are reserved. Sealing
+ * sets the modes to 0600 and 0700. */
+int snapshot_writer_directory(const struct snapshot_writer *writer);
+
+/* Returns the absolute path of this directory. After publishing: the path or URL of the
+ * snapshot. */
+const char *snapshot_writer_path(const struct snapshot_writer *writer);
+
+/* Chooses the compression of bulk data. Must come before snapshot_writer_begin_bulk(). */
+void snapshot_writer_set_compression(struct snapshot_writer *writer, enum compression compression);
+
+/* Returns the writer for the bulk data of the snapshot (data/bulk/writer.h), which belongs to
+ * `writer`. The first call creates it. All bulk data has to be complete before the snapshot is
+ * sealed. */
+int snapshot_writer_begin_bulk(struct snapshot_writer *writer, struct bulk_writer **ret_bulk,
+                               struct error *error);
+
+const char *snapshot_writer_id(const struct snapshot_writer *writer);
+const char *snapshot_writer_version(const struct snapshot_writer *writer);
+
+/* Starts to calculate checksums while CRIU writes the memory of processes to the directory `images`
+ * (data/snapshot/seal-ahead.h). The next call of snapshot_writer_seal() uses them. Bulk data goes
+ * to the disk early, too (data/bulk/writeback.h). */
+int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struct error *error);
+
+/* Calculates the checksums of all files, and syncs them to the disk. Nothing may write to the files
+ * meanwhile. May be called again, and then skips files whose inode, size and times have not
+ * changed. Runs `threads` (0: one for each processor) in a leaf process. */
+int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,
+                         const struct progress *progress, struct error *error);
+
+/* Returns the total size of the files that were sealed. */
+uint64_t snapshot_writer_bytes(const struct snapshot_writer *writer);
+
+/*
+ * Seals files that were added or changed since the last call, writes the manifest and publishes the
+ * snapshot. `manifest` is an object, which is copied. The copy gets the members "format", "id",
+ * "version", "created" (unless present), "checksum", "bytes", "directories", "files" and, with bulk
+ * data, "bulk", which replace existing ones. After a failure nothing is published, and
+ * snapshot_writer_free() removes the files.
+ */
+int snapshot_writer_publish(struct snapshot_writer *writer, const json_t *manifest,
+                            struct error *error);
+
+/* Returns whether that has succeeded. `writer` may be NULL. */
+bool snapshot_writer_is_published(const struct snapshot_writer *writer);
+
+/* Frees the writer, and removes its files unless they were published. `writer` may be NULL. */
+void snapshot_writer_free(struct snapshot_writer *writer);
+
+DEFINE_CLEANUP(free_snapshot_writer, struct snapshot_writer *, snapshot_writer_free)

@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/store/gc.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/basic/array.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/text.h"
+#include "data/format/layout.h"
+#include "data/store/ops.h"
+#include "data/store/store.h"
+#include "data/store/version.h"
+
+const char *gc_kind_name(enum gc_kind kind)
+{
+    static const char *const names[] = {
+        [GC_STAGING] = "staging",
+        [GC_TRASH] = "trash",
+        [GC_SNAPSHOT] = "snapshot",
+    };
+
+    return names[kind];
+}
+
+static void item_done(struct gc_item *item)
+{
+    free(item->id);
+    free(item->version);
+    free(item->path);
+    free(item->problem);
+}
+
+int gc_result_add(struct gc_result *result, struct gc_item *item)
+{
+    if (ARRAY_GROW(result->items, result->count) < 0) {
+        item_done(item);
+        return -ENOMEM;
+    }
+    result->items[result->count++] = *item;
+    if (!item->problem && !item->later)
+        result->bytes += item->bytes;
+    return 0;
+}
+
+bool gc_result_is_freed_later(const struct gc_result *result)
+{
+    bool later = false;
+
+    for (size_t i = 0; i < result->count; i++)
+        later = later || result->items[i].later;
+    return later;
+}
+
+void gc_result_done(struct gc_result *result)
+{
+    for (size_t i = 0; i < result->count; i++)
+        item_done(&result->items[i]);
+    free(result->items);
+    for (size_t i = 0; i < result->kept_count; i++)
+        free(result->kept[i]);
+    free(result->kept);
+    *result = GC_RESULT_INIT;
+}
+
+static bool is_older(const char *created, uint64_t seconds)
+{
+    time_t then, now = time(NULL);
+
+    return clock_parse_date(created, &then) && then < now && (uint64_t)(now - then) > seconds;
+}
+
+/* Returns the disk space of a snapshot. Closes it again, because a snapshot that is open can't be
+ * removed. */
+static uint64_t occupied_by(struct store *store, const struct snapshot_entry *entry)
+{
+    CLEANUP(close_version) struct store_version *version = NULL;
+    struct store_stat size = {0};
+
+    if (store->ops->lease(store, entry->id, entry->version, &version, NULL) == 0)
+        (void)store->ops->stat(version, NULL, &size, NULL);
+    return size.occupied;
+}
+
+static int collect_snapshot(struct store *store, const struct snapshot_entry *entry, bool dry_run,
+                            struct gc_result *result)
+{
+    struct error error = ERROR_INIT;
+    struct gc_item item = {.kind = GC_SNAPSHOT,
+                           .id = text_copy(entry->id),
+                           .version = text_copy(entry->version),
+                           .path = version_location(store, entry->id, entry->version),
+                           .bytes = occupied_by(store, entry)};
+    int r = dry_run ? 0 : store->ops->remove(store, entry->id, entry->version, &error);
+
+    if (r < 0)
+        item.problem = STEAL_PTR(error.message);
+    item.later = r == STORE_FREED_LATER;
+    error_done(&error);
+    return gc_result_add(result, &item);
+}
+
+static bool is_excluded(const struct gc_options *options, const char *id)
+{
+    for (size_t i = 0; i < options->except_count; i++) {
+        if (text_equal(options->except[i], id))
+            return true;
+    }
+    return false;
+}
+
+/* Selects versions of one id for removal. `versions` is sorted, with the newest last. */
+static void choose_versions(const struct snapshot_entry *versions, size_t count,
+                            const struct gc_options *options, bool *chosen)
+{
+    size_t newer = 0;
+
+    if (is_excluded(options, versions->id))
+        return;
+    for (size_t i = count; i > 0; i--) {
+        const struct snapshot_entry *entry = &versions[i - 1];
+        bool recent = newer < options->keep && options->by_count;
+
+        if (entry->state != SNAPSHOT_COMPLETE && !entry->orphaned)
+            continue;
+        /* A snapshot whose group is incomplete must not displace one that can be restored. */
+        newer += !entry->orphaned;
+        if (recent)
+            continue;
+        if (options->by_age && !is_older(entry->created, options->older_than))
+            continue;
+        chosen[i - 1] = true;
+    }
+}
+
+static bool is_needed(const struct gc_options *options, const struct snapshot_entry *entry)
+{
+    CLEANUP(free_ptr) char *reference = text_format("%s@%s", entry->id, entry->version);
+
+    for (size_t i = 0; i < options->needed_count; i++) {
+        if (text_equal(options->needed[i], reference))
+            return true;
+    }
+    return false;
+}
+
+/* Removes needed snapshots from the selection, and marks them in `kept`. */
+static void spare_needed(const struct snapshot_list *list, const struct gc_options *options,
+                         bool *chosen, bool *kept)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        kept[i] = chosen[i] && is_needed(options, &list->entries[i]);
+        chosen[i] = chosen[i] && !kept[i];
+    }
+}
+
+static int report_kept(const struct snapshot_list *list, const bool *kept, struct gc_result *result)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        const struct snapshot_entry *entry = &list->entries[i];
+
+        if (!kept[i])
+            continue;
+        if (ARRAY_GROW(result->kept, result->kept_count) < 0)
+            return -ENOMEM;
+        result->kept[result->kept_count++] = text_format("%s@%s", entry->id, entry->version);
+    }
+    return 0;
+}
+
+/* Returns the element of `chosen` for the oldest chosen snapshot, or NULL. */
+static bool *find_oldest(const struct snapshot_list *list, bool *chosen)
+{
+    size_t oldest = list->count;
+
+    for (size_t i = 0; i < list->count; i++) {
+        /* The dates are in UTC and have a fixed width, so they sort as texts. */
+        if (chosen[i] && (oldest == list->count ||
+                          strcmp(list->entries[i].created, list->entries[oldest].created) < 0))
+            oldest = i;
+    }
+    return oldest == list->count ? NULL : &chosen[oldest];
+}
+
+/* Reduces the selection to its oldest snapshots, and to as many as needed to get below the
+ * maximum. Returns false if all of them are not enough. */
+static bool keep_within_size(struct store *store, const struct snapshot_list *list,
+                             uint64_t maximum, bool *chosen)
+{
+    CLEANUP(free_ptr) bool *candidates = allocate(list->count * sizeof *candidates);
+    CLEANUP(free_ptr) uint64_t *bytes = allocate(list->count * sizeof *bytes);
+    uint64_t total = 0;
+    bool *oldest;
+
+    for (size_t i = 0; i < list->count; i++) {
+        bytes[i] = occupied_by(store, &list->entries[i]);
+        total += bytes[i];
+        candidates[i] = chosen[i];
+        chosen[i] = false;
+    }
+    while (total > maximum && (oldest = find_oldest(list, candidates))) {
+        *oldest = false;
+        chosen[oldest - candidates] = true;
+        total -= bytes[oldest - candidates];
+    }
+    return total <= maximum;
+}
+
+static int collect_old(struct store *store, const struct gc_options *options,
+                       struct gc_result *result, struct error *error)
+{
+    CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
+    CLEANUP(free_ptr) bool *chosen = NULL;
+    CLEANUP(free_ptr) bool *kept = NULL;
+    int r = store_list(store, options->id, &list, error);
+
+    if (r < 0 || list.count == 0)
+        return r;
+    chosen = allocate(list.count * sizeof *chosen);
+    kept = allocate(list.count * sizeof *kept);
+    for (size_t first = 0, end; first < list.count; first = end) {
+        for (end = first + 1;
+             end < list.count && text_equal(list.entries[end].id, list.entries[first].id); end++) {
+        }
+        choose_versions(&list.entries[first], end - first, options, &chosen[first]);
+    }
+    spare_needed(&list, options, chosen, kept);
+    /* If the store gets small enough without them, the needed snapshots had no effect. */
+    if (options->by_size && keep_within_size(store, &list, options->maximum, chosen))
+        memset(kept, 0, list.count * sizeof *kept);
+    if (report_kept(&list, kept, result) < 0)
+        return error_set(error, "out-of-memory", ENOMEM, "Too many snapshots");
+    for (size_t i = 0; i < list.count; i++) {
+        if (chosen[i] && collect_snapshot(store, &list.entries[i], options->dry_run, result) < 0)
+            return error_set(error, "out-of-memory", ENOMEM, "Too many snapshots");
+    }
+    return 0;
+}
+
+int store_gc(struct store *store, const struct gc_options *options, struct gc_result *ret_result,
+             struct error *error)
+{
+    CLEANUP(gc_result_done) struct gc_result result = GC_RESULT_INIT;
+    int r = options->id ? snapshot_id_check(options->id, error) : 0;
+
+    if (r < 0)
+        return r;
+    r = store->ops->collect(store, options->id, options->dry_run, &result, error);
+    if (r < 0)
+        return r;
+    if (options->by_count || options->by_age || options->by_size) {
+        r = collect_old(store, options, &result, error);
+        if (r < 0)
+            return r;
+    }
+    *ret_result = result;
+    result = GC_RESULT_INIT;
+    return 0;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/store/group.h"
+
+#include "base/basic/json-member.h"
+#include "base/basic/text.h"
+#include "data/format/layout.h"
+#include "data/format/manifest.h"
+#include "data/store/version.h"
+
+int group_record_read(const json_t *manifest, struct group_record *ret_record, struct error *error)
+{
+    const json_t *group = json_object_get(manifest, "group");
+    struct group_record record = {.name = json_member_text(group, "name"),
+                                  .session = json_member_text(group, "session"),
+                                  .versions = json_object_get(group, "versions"),
+                                  .connections = json_object_get(group, "connections")};
+    json_int_t rank = json_integer_value(json_object_get(group, "rank"));
+    size_t size = json_array_size(record.versions);
+    bool valid = rank >= 0 && (size_t)rank < size && size <= GROUP_SIZE_MAXIMUM &&
+                 snapshot_id_check(record.name, NULL) == 0;
+
+    for (size_t i = 0; valid && i < size; i++) {
+        const char *version = json_string_value(json_array_get(record.versions, i));
+        uint64_t number;
+
+        valid = version && snapshot_version_parse(version, &number) == 0;
+    }
+    if (group && !valid)
+        return error_set(error, "snapshot-manifest", EBADMSG, "The manifest has an invalid group");
+    record.member = (struct group_member){.rank = (unsigned)rank, .size = (unsigned)size};
+    *ret_record = record;
+    return 0;
+}
+
+static int read_member_manifest(struct store *store, const char *id, const char *number,
+                                struct manifest **ret_manifest, struct error *error)
+{
+    CLEANUP(close_version) struct store_version *version = NULL;
+    int r = store->ops->lease(store, id, number, &version, error);
+
+    return r < 0 ? r : version_manifest(version, ret_manifest, error);
+}
+
+int group_check_snapshots(struct store *store, const struct group_record *record,
+                          struct error *error)
+{
+    for (unsigned rank = 0; rank < record->member.size; rank++) {
+        const char *version = json_string_value(json_array_get(record->versions, rank));
+        CLEANUP(free_ptr) char *id = group_member_id(record->name, rank);
+        CLEANUP(free_manifest) struct manifest *manifest = NULL;
+        CLEANUP(error_done) struct error own = ERROR_INIT;
+        int r = read_member_manifest(store, id, version, &manifest, &own);
+
+        if (r < 0 && !error_is(&own, "snapshot-missing")) {
+            error_move(error, &own);
+            return error_wrap(error, r, "Snapshot %s@%s of the group", id, version);
+        }
+        /* The number of a deleted version can be used again, so the session has to match, too. */
+        if (r < 0 ||
+            !text_equal(json_member_text(json_object_get(manifest->json, "group"), "session"),
+                        record->session))
+            return error_set(error, "group-incomplete", 0,
+                             "The snapshot %s@%s of the group '%s' %s", id, version, record->name,
+                             r < 0 ? "does not exist" : "is from another checkpoint");
+    }
+    return 0;
+}
+
+bool group_is_incomplete(struct store *store, const char *id, const char *version)
+{
+    CLEANUP(free_manifest) struct manifest *manifest = NULL;
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    struct group_record record;
+    uint64_t number;
+
+    return snapshot_version_parse(version, &number) == 0 &&
+           read_member_manifest(store, id, version, &manifest, NULL) == 0 &&
+           group_record_read(manifest->json, &record, NULL) == 0 &&
+           group_check_snapshots(store, &record, &error) < 0 &&
+           error_is(&error, "group-incomplete");
+}

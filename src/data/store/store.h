@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A store contains snapshots. It is opened by URL, and all kinds of stores are used in the same
+ * way. So far the only kind is a directory; another kind has to implement data/store/ops.h. Running
+ * workloads and logs are not in a store, but always on the local machine (records/).
+ *
+ * Codes: "store-url", "store-scheme", "snapshot-id", "snapshot-missing", "snapshot-damaged",
+ * "snapshot-version", "snapshot-manifest", "snapshot-read", "snapshot-write", "snapshot-busy",
+ * "disk-full", "out-of-memory".
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/error.h"
+
+struct store;
+
+struct store_options {
+    /* A local directory, which is created when it is needed. Remote stores keep captures there
+     * until these are published, and copies of small files during a restore. NULL: remote stores
+     * support only listing, verifying and deleting. */
+    const char *scratch;
+};
+
+/*
+ * Opens the store at `url`. A path or "file:///PATH" (percent-encoded) refers to a directory, which
+ * need not exist yet and is not created here. `options` may be NULL. "store-scheme": the scheme is
+ * not supported. "store-url": the URL is malformed.
+ */
+int store_open(const char *url, const struct store_options *options, struct store **ret_store,
+               struct error *error);
+
+/* Selects the URL of the store: `option` (--store, may be NULL), else $STASIS_STORE, else `state`,
+ * the directory of running workloads. */
+const char *store_url(const char *option, const char *state);
+
+/* Returns an absolute path or a URL for messages. It belongs to the store. */
+const char *store_name(const struct store *store);
+
+/* Returns the absolute path of a store that is a directory, else NULL. */
+const char *store_directory(const struct store *store);
+
+/* Returns the local directory to which captures are written, for checks of free space; NULL: the
+ * store has none. */
+const char *store_staging_directory(const struct store *store);
+
+/* Frees the store, after all its snapshots and writers were freed. `store` may be NULL. */
+void store_free(struct store *store);
+
+DEFINE_CLEANUP(free_store, struct store *, store_free)
+
+/* Returns the highest version of an id, which may be damaged. The caller frees it.
+ * "snapshot-missing". */
+int store_newest(struct store *store, const char *id, char **ret_version, struct error *error);
+
+enum snapshot_state {
+    SNAPSHOT_COMPLETE,    /* the manifest is valid, and its files exist with the right sizes */
+    SNAPSHOT_DAMAGED,     /* the manifest or another file is missing or damaged */
+    SNAPSHOT_UNSUPPORTED, /* this program does not know the format */
+};
+
+struct snapshot_entry {
+    char *id;
+    char *version;
+    enum snapshot_state state;
+    char *problem;     /* error message; NULL if complete */
+    char *created;     /* NULL unless complete or orphaned */
+    bool orphaned;     /* it counts as damaged, because another snapshot of its group is missing */
+    uint64_t bytes;    /* from the manifest, or the size of all files if that can't be read */
+    json_t *container; /* member of the manifest; NULL if damaged, or not of a container */
+};
+
+struct snapshot_list {
+    struct snapshot_entry *entries; /* sorted by id, then version, ascending */
+    size_t count;
+};
+
+#define SNAPSHOT_LIST_INIT ((struct snapshot_list){0})
+
+/* "complete", "damaged", "unsupported". */
+const char *snapshot_state_name(enum snapshot_state state);
+
+/* Returns 1 if the store has this version, which may be damaged, 0 if not, or a negative errno. */
+int store_has(struct store *store, const char *id, const char *version, struct error *error);
+
+/* Lists the snapshots with this id, or all if `id` is NULL. A store that does not exist yet is
+ * empty. Ignores other files in the store. Damaged snapshots do not cause an error. Doesn't read
+ * the contents of files; for those see data/snapshot/verify.h. The caller releases the list with
+ * snapshot_list_done(). */
+int store_list(struct store *store, const char *id, struct snapshot_list *ret_list,
+               struct error *error);
+void snapshot_list_done(struct snapshot_list *list);
+
+/* The store can't know whether another machine reads the snapshot. So the files stay for some time,
+ * for processes that have them open. store_gc() and store_begin() remove them afterwards. */
+enum { STORE_FREED_LATER = 1 };
+
+/* What the user learns then. */
+#define STORE_FREED_LATER_NOTE                                                                   \
+    "Other machines may still read what was deleted. Its space is free after three hours, when " \
+    "`snapshotctl gc` runs [freed-later]"
+
+/* Deletes a version (ID@VERSION) or all versions (ID), including damaged ones. If this program is
+ * killed meanwhile, no incomplete snapshot remains visible. Returns 0 or STORE_FREED_LATER.
+ * "snapshot-busy": the snapshot is in use. */
+int store_delete(struct store *store, const char *reference, struct error *error);

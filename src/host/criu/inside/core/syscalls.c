@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "host/criu/inside/core/syscalls.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/mount.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/proc/reset-filter.h"
+#include "host/criu/inside/confine/peers.h"
+#include "host/criu/inside/core/descriptors.h"
+#include "host/criu/inside/core/inside.h"
+#include "host/criu/inside/guard/undo-log.h"
+#include "host/criu/inside/quirks/freebind.h"
+#include "host/criu/inside/quirks/mptcp.h"
+#include "host/criu/launch.h"
+
+static bool is_in_container;
+static bool needs_proc_sys; /* CRIU writes limits of System V IPC there */
+
+/* Whether CRIU makes an IPC namespace, whose limits it writes to /proc/sys. */
+static bool makes_ipc_namespace(void)
+{
+    int fd = raw_open(CRIU_IMAGES_FD, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    DIR *images = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *entry;
+    bool found = false;
+
+    while (images && !found && (entry = readdir(images)))
+        found = strncmp(entry->d_name, "ipcns-", strlen("ipcns-")) == 0;
+    if (images)
+        (void)closedir(images);
+    return found;
+}
+
+void syscalls_begin(void)
+{
+    is_in_container = true;
+    needs_proc_sys = makes_ipc_namespace();
+}
+
+/* System calls without the C library, whose syscall() this file replaces. Returns the result of the
+ * kernel: a negative errno on failure. */
+#if defined(__x86_64__)
+static long raw_syscall(long number, const long a[6])
+{
+    register long r10 __asm__("r10") = a[3];
+    register long r8 __asm__("r8") = a[4];
+    register long r9 __asm__("r9") = a[5];
+    long result;
+
+    __asm__ volatile("syscall"
+                     : "=a"(result)
+                     : "a"(number), "D"(a[0]), "S"(a[1]), "d"(a[2]), "r"(r10), "r"(r8), "r"(r9)
+                     : "rcx", "r11", "memory");
+    return result;
+}
+#elif defined(__aarch64__)
+static long raw_syscall(long number, const long a[6])
+{
+    register long x8 __asm__("x8") = number;
+    register long x0 __asm__("x0") = a[0];
+    register long x1 __asm__("x1") = a[1];
+    register long x2 __asm__("x2") = a[2];
+    register long x3 __asm__("x3") = a[3];
+    register long x4 __asm__("x4") = a[4];
+    register long x5 __asm__("x5") = a[5];
+
+    __asm__ volatile("svc 0"
+                     : "+r"(x0)
+                     : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4), "r"(x5)
+                     : "memory");
+    return x0;
+}
+#else
+#error "no system calls for this processor"
+#endif
+
+static rlim_t parse_limit(char **cursor)
+{
+    char *word = *cursor + strspn(*cursor, " ");
+
+    *cursor = word + strcspn(word, " ");
+    return strncmp(word, "unlimited", strlen("unlimited")) == 0 ? RLIM_INFINITY
+                                                                : strtoull(word, NULL, 10);
+}
+
+/*
+ * The limits of a process of another user. prlimit(2) needs CAP_SYS_RESOURCE for them; to read
+ * /proc/<pid>/limits the right to trace the process is enough. That file has a line of headings,
+ * then one line for each limit, in the order of their numbers; names are 25 characters wide.
+ */
+static long read_limit(long pid, long resource, struct rlimit *ret)
+{
+    enum { NAME_WIDTH = 25 };
+    char path[64], text[8192], *line = text;
+    ssize_t length;
+    int fd;
+
+    (void)snprintf(path, sizeof path, "/proc/%ld/limits", pid);
+    fd = open64(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -EPERM;
+    length = read(fd, text, sizeof text - 1);
+    (void)close(fd);
+    if (length <= 0)
+        return -EPERM;
+    text[length] = 0;
+    for (long i = 0; line && i <= resource; i++) {
+        line = strchr(line, '\n');
+        line = line ? line + 1 : NULL;
+    }
+    if (!line || strlen(line) <= NAME_WIDTH)
+        return -EPERM;
+    line += NAME_WIDTH;
+    ret->rlim_cur = parse_limit(&line);
+    ret->rlim_max = parse_limit(&line);
+    return 0;
+}
+
+/*
+ * CRIU mounts a detached /proc for the new pid namespace. The kernel refuses that to the root of a
+ * user namespace whose own /proc is masked. The /proc that is mounted by then belongs to the same
+ * pid namespace, so it takes the place of the detached one: from fsopen() to fsmount() the calls
+ * work on a descriptor of it.
+ */
+static long replace_detached_proc(long number, const long a[6], long result)
+{
+    static int proc = -1;
+
+    if (number == SYS_fsopen && result == -EPERM && strcmp((const char *)a[0], "proc") == 0)
+        return proc = raw_open(AT_FDCWD, "/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    if (proc < 0 || a[0] != proc)
+        return result;
+    if (number == SYS_fsconfig)
+        return 0;
+    if (number == SYS_fsmount)
+        return fcntl(proc, F_DUPFD_CLOEXEC, 0);
+    return result;
+}
+
+/* Restored processes have CRIU's /proc open until they are complete. Unless CRIU needs /proc/sys,
+ * it is mounted with nothing but processes in it. Other file systems refuse the option, which does
+ * no harm. */
+static void show_processes_only(int context)
+{
+    const long option[6] = {context, FSCONFIG_SET_STRING, (long)"subset", (long)"pid"};
+
+    if (!needs_proc_sys)
+        (void)raw_syscall(SYS_fsconfig, option);
+}
+
+EXPORTED long syscall(long number, ...)
+{
+    long arguments[6], result;
+    va_list list;
+
+    va_start(list, number);
+    for (int i = 0; i < 6; i++)
+        arguments[i] = va_arg(list, long);
+    va_end(list);
+    if (number == SYS_fsconfig && is_in_container && arguments[1] == FSCONFIG_CMD_CREATE)
+        show_processes_only((int)arguments[0]);
+    if (number == SYS_futex)
+        arguments[3] = (long)peers_before_wait((int)arguments[1], (const void *)arguments[3]);
+    result = raw_syscall(number, arguments);
+    if (result == -EPERM && number == SYS_prlimit64 && !arguments[2] && arguments[3])
+        result = read_limit(arguments[0], arguments[1], (struct rlimit *)arguments[3]);
+    if (number == SYS_fsopen || number == SYS_fsconfig || number == SYS_fsmount)
+        result = replace_detached_proc(number, arguments, result);
+    /* Only -4095 to -1 are errors. Other negative numbers are valid results. */
+    if (result >= 0 || result < -4095)
+        return result;
+    errno = (int)-result;
+    return -1;
+}
+
+/* operations/restore/connections.c removes the filter. Without it, for example because a security
+ * module refuses it, only slow restores lose connections. `repaired`: CRIU has begun the repair
+ * mode. If it ends that of a socket without a connection, it connects next, and a refusal has to
+ * arrive. */
+static void filter_resets(int fd, bool repaired)
+{
+    uint8_t state = 0; /* the first member of struct tcp_info */
+    socklen_t length = sizeof state;
+
+    if (repaired)
+        (void)reset_filter_attach(fd);
+    else if (syscall(SYS_getsockopt, fd, IPPROTO_TCP, TCP_INFO, &state, &length) == 0 &&
+             state == TCP_CLOSE)
+        (void)reset_filter_detach(fd);
+}
+
+/* CRIU can be killed at any moment. So the undo log counts a connection from before this call until
+ * after the one that ends its repair mode. */
+static int set_repair_mode(int fd, const int *value, socklen_t length)
+{
+    bool begins = *value > 0;
+    int r;
+
+    if (begins)
+        undo_log_add_connections(1);
+    r = (int)syscall(SYS_setsockopt, fd, IPPROTO_TCP, TCP_REPAIR, value, length);
+    if (r == 0 && !getenv(INSIDE_SAVES_VARIABLE))
+        filter_resets(fd, begins);
+    if (begins ? r < 0 : r == 0)
+        undo_log_add_connections(-1);
+    return r;
+}
+
+EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *length)
+{
+    int r = mptcp_get_option(fd, level, option, value, length);
+
+    if (r < 0 || !freebind_is_option(level, option))
+        return r;
+    r = freebind_save(fd, value);
+    if (r < 0)
+        errno = -r;
+    return r < 0 ? -1 : 0;
+}
+
+EXPORTED int setsockopt(int fd, int level, int option, const void *value, socklen_t length)
+{
+    int r;
+
+    if (level == IPPROTO_TCP && option == TCP_REPAIR)
+        return set_repair_mode(fd, value, length);
+    r = (int)syscall(SYS_setsockopt, fd, level, option, value, length);
+    /* The kernel computes the segment size of a restored connection before CRIU has set the peer's
+     * limit, and keeps those 536 bytes until the window grows. Setting IP options, even none, makes
+     * it compute the size again (tcp_sync_mss()). The program's own options are restored later. */
+    if (r == 0 && level == IPPROTO_TCP && option == TCP_REPAIR_WINDOW)
+        (void)syscall(SYS_setsockopt, fd, IPPROTO_IP, IP_OPTIONS, NULL, 0);
+    if (r == 0 || errno != EPERM || level != SOL_SOCKET ||
+        (option != SO_SNDBUFFORCE && option != SO_RCVBUFFORCE))
+        return r;
+    /* Only root of the whole machine may give a socket larger buffers than the maximum. Root of a
+     * user namespace gets the largest that it may have. */
+    option = option == SO_SNDBUFFORCE ? SO_SNDBUF : SO_RCVBUF;
+    return (int)syscall(SYS_setsockopt, fd, level, option, value, length);
+}

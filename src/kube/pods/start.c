@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "kube/pods/start.h"
+
+#include "base/basic/installation.h"
+#include "base/basic/json-build.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "kube/client/object.h"
+#include "kube/pods/edit.h"
+#include "kube/pods/waiting.h"
+
+/* The name of both the volume and the init container. */
+#define INJECTION "snapshot-entrypoint"
+#define IMAGE_LIBEXEC "/usr/local/libexec/stasis/"
+
+/* A pod is cold-started within 10 s if its node has no agent. */
+#define AGENT_TIMEOUT_SECONDS "8"
+
+#define RESTORED CONTROL_DIRECTORY "/" SENTINEL_RESTORED
+#define RESTORED_COPY CONTROL_DIRECTORY "/" SENTINEL_RESTORED_COPY
+/* Agents of earlier versions write no copy. */
+#define IS_RESTORED "[ -e " RESTORED " ] || [ -e " RESTORED_COPY " ]"
+
+/*
+ * Waits for the restore, and then stands in for the restored program, whose first process is a
+ * child of this shell: it passes on SIGTERM, and ends when the program has ended, so that the
+ * kubelet restarts the container. `sleep infinity` would do neither. The shell can't know the exit
+ * status of a process that it has not started. The arguments, the container's own command, are
+ * there only to be compared with those of the snapshot.
+ *
+ * The restart of a container leaves the old sentinels in its volume, which would satisfy a startup
+ * probe. But the restore may begin and end before `rm` runs. Then the shell has a child already,
+ * and writes them again.
+ */
+#define WAIT_SCRIPT                                                            \
+    "complete=" RESTORED "; copy=" RESTORED_COPY "; "                          \
+    "restored() { [ -e $complete ] || [ -e $copy ]; }; "                       \
+    "children() { read -r pids </proc/thread-self/children; }; "               \
+    "stop() { status=0; restored || exit 0; children; kill $pids; }; "         \
+    "trap stop TERM; "                                                         \
+    "! restored || { rm -f $complete $copy; children; "                        \
+    "[ ! \"$pids\" ] || { : >$copy; echo pid=${pids%% *} >$complete; }; }; "   \
+    "while :; do sleep 1 & wait $! 2>&-; wait $! 2>&-; restored || continue; " \
+    "children; [ \"$pids\" ] || break; done; "                                 \
+    "echo The restored program has ended; exit ${status:-1}"
+
+enum { RESTORE_TRIES = 1800, NOBODY = 65534 };
+
+/* The init container asks for as much as the workload. So it changes neither the pod's class of
+ * service nor what the pod is charged for, and it fits the limits of the namespace. */
+static json_t *init_resources(const json_t *container)
+{
+    static const char *const kinds[] = {"limits", "requests"};
+    json_t *resources = json_object();
+
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const json_t *own = kube_get(container, "resources", kinds[i]);
+        json_t *copy = json_build("{sO* sO* sO*}", "cpu", json_object_get(own, "cpu"), "memory",
+                                  json_object_get(own, "memory"), "ephemeral-storage",
+                                  json_object_get(own, "ephemeral-storage"));
+
+        if (json_object_size(copy) > 0)
+            (void)json_object_set(resources, kinds[i], copy);
+        json_decref(copy);
+    }
+    return resources;
+}
+
+/* Satisfies the Pod Security Standard "restricted". The user of the agent's image is root, so it
+ * needs another one. That of the workload is known to be allowed. */
+static json_t *init_security(const json_t *spec, const json_t *container,
+                             const struct pod_shape *shape)
+{
+    json_t *security =
+        json_build("{sb sb sb s{s[s]} s{ss}}", "runAsNonRoot", 1, "allowPrivilegeEscalation", 0,
+                   "readOnlyRootFilesystem", 1, "capabilities", "drop", "ALL", "seccompProfile",
+                   "type", "RuntimeDefault");
+    int64_t user = kube_number(container, "securityContext", "runAsUser");
+
+    if (user == 0)
+        user = kube_number(spec, "securityContext", "runAsUser");
+    if (user != 0 || !shape->assigns_users)
+        (void)json_object_set_new(security, "runAsUser", json_integer(user ? user : NOBODY));
+    return security;
+}
+
+static json_t *injection_mount(bool read_only)
+{
+    return json_build("{ss ss so*}", "name", INJECTION, "mountPath", ENTRYPOINT_DIRECTORY,
+                      "readOnly", read_only ? json_true() : NULL);
+}
+
+/* Adds the init container, once for a pod. */
+static void add_init_container(json_t *spec, const json_t *container, const struct pod_shape *shape,
+                               bool for_source)
+{
+    json_t *before = kube_member(spec, "initContainers", json_array), *command;
+
+    if (kube_find(before, "name", INJECTION))
+        return;
+    command = json_build("[ssss*s]", "/bin/cp", IMAGE_LIBEXEC "restore-entrypoint",
+                         IMAGE_LIBEXEC "restore-hook.so",
+                         for_source ? IMAGE_LIBEXEC PART_GPU_LIBRARY : NULL, ENTRYPOINT_DIRECTORY);
+    (void)json_array_append_new(
+        before, json_build("{ss ss ss so so so s[o]}", "name", INJECTION, "image",
+                           for_source ? shape->gpu_library_image : shape->agent_image,
+                           "imagePullPolicy", "IfNotPresent", "command", command, "securityContext",
+                           init_security(spec, container, shape), "resources",
+                           init_resources(container), "volumeMounts", injection_mount(false)));
+}
+
+/*
+ * Puts the entry point before the container's command. If the command is that of the image, nobody
+ * here knows it, and a `command` would replace it for good. Then it stays, and the dynamic loader
+ * hands it to the entry point (src/programs/entrypoint/hook.c).
+ */
+static int inject_entrypoint(json_t *spec, json_t *container, const struct pod_shape *shape,
+                             bool for_source, struct error *error)
+{
+    json_t *command = json_object_get(container, "command");
+    int r = container_mount_volume(spec, container,
+                                   json_build("{ss s{}}", "name", INJECTION, "emptyDir"),
+                                   injection_mount(true), error);
+
+    if (r < 0)
+        return r;
+    add_init_container(spec, container, shape, for_source);
+    if (json_array_size(command) == 0) {
+        r = container_set_variable(container, VARIABLE_HOOK, ENTRYPOINT_HOOK, error);
+        return r < 0 ? error_wrap(error, r, "It needs a `command` in the manifest") : 0;
+    }
+    (void)json_array_insert_new(command, 0, json_string(ENTRYPOINT_INJECTED));
+    (void)json_array_insert_new(command, 1, json_string("--"));
+    return 0;
+}
+
+int start_with_gpu_library(json_t *spec, json_t *container, const struct pod_shape *shape,
+                           struct error *error)
+{
+    int r;
+
+    if (command_is_entrypoint(json_object_get(container, "command")))
+        return 0; /* a placeholder has its own library */
+    r = inject_entrypoint(spec, container, shape, true, error);
+    return r < 0 ? r : container_set_variable(container, VARIABLE_SOURCE, "true", error);
+}
+
+/* Whether shaping has added this probe. Such a probe succeeds when a cold start begins, and not
+ * when it is over. */
+static bool is_our_probe(const json_t *probe)
+{
+    const json_t *command = kube_get(probe, "exec", "command");
+
+    return command_is_entrypoint(command) ||
+           text_equal(json_string_value(json_array_get(command, 1)), RESTORED) ||
+           text_equal(json_string_value(json_array_get(command, 2)), IS_RESTORED);
+}
+
+/* Returns a copy of the probe that shows when the workload has started. */
+static json_t *find_startup_probe(const json_t *container, enum pod_start start)
+{
+    static const char *const kinds[] = {"startupProbe", "livenessProbe", "readinessProbe"};
+
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const json_t *probe = json_object_get(container, kinds[i]);
+
+        if (probe && !is_our_probe(probe))
+            return json_deep_copy(probe);
+    }
+    if (start == POD_START_ASLEEP)
+        return json_build("{s{s[sss]}}", "exec", "command", "sh", "-c", IS_RESTORED);
+    return json_build("{s{s[ss]}}", "exec", "command",
+                      start == POD_START_INJECT ? ENTRYPOINT_INJECTED : ENTRYPOINT,
+                      "--has-started");
+}
+
+/*
+ * The probes of the workload also show when it is ready after a restore or a cold start. The
+ * startup probe runs frequently, because a restore takes only seconds, but allows enough failures
+ * for a cold start.
+ *
+ * The kubelet counts the initial delay of each probe from the start of the container. A delay that
+ * suits a cold start would make a restored pod ready much later than necessary. No probe needs one:
+ * the others begin when the startup probe has succeeded.
+ */
+static void adapt_probes(json_t *container, enum pod_start start)
+{
+    json_t *probe = find_startup_probe(container, start);
+
+    (void)json_object_set_new(probe, "periodSeconds", json_integer(1));
+    /* The probe may be a copy of a readiness probe. For a startup probe, Kubernetes accepts only
+     * 1. */
+    (void)json_object_set_new(probe, "successThreshold", json_integer(1));
+    (void)json_object_set_new(probe, "failureThreshold", json_integer(RESTORE_TRIES));
+    (void)json_object_set_new(container, "startupProbe", probe);
+    (void)json_object_del(probe, "initialDelaySeconds");
+    (void)json_object_del(json_object_get(container, "livenessProbe"), "initialDelaySeconds");
+    (void)json_object_del(json_object_get(container, "readinessProbe"), "initialDelaySeconds");
+}
+
+static void start_asleep(json_t *container)
+{
+    json_t *command = json_build("[sss]", "sh", "-c", WAIT_SCRIPT);
+
+    /* A command that only sleeps says nothing about the workload. */
+    if (container_only_sleeps(container)) {
+        (void)json_object_del(container, "args");
+    } else {
+        (void)json_array_append_new(command, json_string(WAIT_SCRIPT_NAME));
+        (void)json_array_extend(command, json_object_get(container, "command"));
+    }
+    (void)json_object_set_new(container, "command", command);
+}
+
+int start_with_restore(json_t *spec, json_t *container, const struct pod_shape *shape,
+                       enum pod_start start, struct error *error)
+{
+    json_t *command = json_object_get(container, "command");
+    int r = 0;
+
+    if (command_is_entrypoint(command)) /* the image or the user has already prepared it */
+        start = POD_START_ENTRYPOINT;
+    else if (start == POD_START_INJECT && container_only_sleeps(container))
+        start = POD_START_ASLEEP; /* there is nothing to start cold */
+    adapt_probes(container, start);
+    if (start == POD_START_ASLEEP) {
+        start_asleep(container);
+        return 0;
+    }
+    if (!kube_find(json_object_get(container, "env"), "name", VARIABLE_AGENT_TIMEOUT))
+        r = container_set_variable(container, VARIABLE_AGENT_TIMEOUT, AGENT_TIMEOUT_SECONDS, error);
+    if (r == 0 && json_array_size(command) == 0) /* the image may start with smart-entrypoint */
+        r = container_set_variable(container, VARIABLE_WAIT, "true", error);
+    if (r < 0)
+        return r;
+    if (start == POD_START_INJECT)
+        return inject_entrypoint(spec, container, shape, false, error);
+    if (json_array_size(command) > 0 && !command_is_entrypoint(command))
+        (void)json_array_insert_new(command, 0, json_string(ENTRYPOINT));
+    return 0;
+}
+
+static void remove_variable_if(json_t *container, const char *name, const char *value)
+{
+    if (text_equal(kube_text(kube_find(json_object_get(container, "env"), "name", name), "value"),
+                   value))
+        pod_remove_entry(container, "env", name);
+}
+
+static void undo_container(json_t *container)
+{
+    json_t *command = json_object_get(container, "command");
+    size_t added = 0;
+
+    if (text_equal(json_string_value(json_array_get(command, 0)), ENTRYPOINT_INJECTED))
+        added = 1 + text_equal(json_string_value(json_array_get(command, 1)), "--");
+    else if (text_equal(json_string_value(json_array_get(command, 3)), WAIT_SCRIPT_NAME))
+        added = 4;
+    if (added == 0 && !container_has_hook(container))
+        return;
+    while (added-- > 0)
+        (void)json_array_remove(command, 0);
+    if (json_array_size(command) == 0) {
+        (void)json_object_del(container, "command");
+        pod_remove_entry(container, "env", VARIABLE_WAIT);
+    }
+    remove_variable_if(container, VARIABLE_HOOK, ENTRYPOINT_HOOK);
+    remove_variable_if(container, VARIABLE_AGENT_TIMEOUT, AGENT_TIMEOUT_SECONDS);
+    pod_remove_entry(container, "env", VARIABLE_SOURCE);
+    pod_remove_entry(container, "volumeMounts", INJECTION);
+    if (is_our_probe(json_object_get(container, "startupProbe")))
+        (void)json_object_del(container, "startupProbe");
+}
+
+void start_undo(json_t *spec)
+{
+    size_t i;
+    json_t *container;
+
+    json_array_foreach(json_object_get(spec, "containers"), i, container)
+    {
+        undo_container(container);
+    }
+    pod_remove_entry(spec, "initContainers", INJECTION);
+    pod_remove_entry(spec, "volumes", INJECTION);
+}

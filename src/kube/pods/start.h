@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How the containers of a shaped pod start: their command, the init container that brings the entry
+ * point, and their probes. charts/shared/templates/admission.yaml does the same for restores. */
+#pragma once
+
+#include <jansson.h>
+
+#include "base/basic/error.h"
+#include "kube/pods/shape.h"
+
+/* Lets a container wait for a restore. `container`: an entry of `spec`. */
+int start_with_restore(json_t *spec, json_t *container, const struct pod_shape *shape,
+                       enum pod_start start, struct error *error);
+
+/* Lets a container start its command with the library for GPU memory. */
+int start_with_gpu_library(json_t *spec, json_t *container, const struct pod_shape *shape,
+                           struct error *error);
+
+/* Gives all containers their own command back, and removes the init container. The entry point of a
+ * placeholder image stays. */
+void start_undo(json_t *spec);

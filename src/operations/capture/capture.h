@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A capture saves a running process tree as a published snapshot. If anything fails before the
+ * snapshot is published, the source continues as if nothing had happened.
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/basic/error.h"
+#include "base/basic/reporter.h"
+#include "base/protocol/group.h"
+#include "data/copy/compression.h"
+#include "host/criu/session.h"
+
+struct store;
+
+/* Input of a rehearsal. All members are borrowed. */
+struct capture_rehearsal {
+    struct store *store;
+    const char *state;
+    const char *reference; /* the published snapshot */
+    /* root of the source's process tree; frozen, or already running with `leave_running` */
+    pid_t source;
+    bool container; /* `source` is the first process of a container */
+    int logs;       /* open directory for CRIU's log */
+    unsigned timeout_seconds;
+};
+
+/* Restores the snapshot beside its source, up to the moment before the processes would run, and
+ * discards them. */
+typedef int capture_rehearse_function(const struct capture_rehearsal *rehearsal,
+                                      struct error *error);
+
+struct capture_request {
+    struct store *store; /* store for the new snapshot */
+    /* Directory with the records of workloads and the logs. The records are trusted, so nobody else
+     * may write to it. */
+    const char *state;
+    const char *name; /* name of a workload; NULL: use `pid` */
+    pid_t pid;        /* root of any process tree */
+    /* id of the snapshot; NULL: the name of the workload, or one made from the command */
+    const char *id;
+    const char *version; /* version of the snapshot; NULL: the next one */
+    /* Name of a group whose members are saved together, or NULL. `id` must be group_member_id(). */
+    const char *group;
+    struct group_member member;
+    unsigned join_seconds; /* limit for all members to start; 0: default */
+    bool leave_running;
+    enum tcp_policy tcp;
+    /* limit for locking CUDA and for the time that the source is frozen; 0: default */
+    unsigned timeout_seconds;
+    bool skip_in_flight;          /* omit TCP connections that are not accepted yet */
+    uint64_t ghost_limit;         /* maximum size of a deleted file in bytes; 0: default */
+    enum compression compression; /* of bulk data */
+    uint64_t
+        gpu_buffer; /* with `leave_running`: bytes that may be allocated on each GPU; 0: none */
+    bool keep_logs;
+    /* patterns of files of a container that are not saved (host/files/rootfs.h); may be NULL */
+    const char *const *exclusions;
+    bool skip_rootfs;     /* don't save the changed files of a container */
+    bool trust_container; /* save a container even if its processes could trace CRIU */
+    capture_rehearse_function *rehearse; /* NULL: the snapshot is published without a rehearsal */
+    json_t *container; /* description of the container by its runtime, for the manifest; or NULL */
+    bool container_removed;   /* the container is removed when it ends, with unnamed volumes */
+    bool container_restarted; /* the container is started again when it ends */
+    const char *service; /* systemd starts the source again under this name; NULL: it does not */
+    struct reporter *reporter;
+};
+
+struct capture_result {
+    char *id, *version, *path;
+    uint64_t bytes;
+    double seconds, frozen_seconds;
+    double cuda_seconds; /* time in the NVIDIA driver while the tree was frozen */
+    json_t *phases;
+};
+
+/* Captures a process tree. If the rehearsal fails, the snapshot is deleted and the source
+ * continues. The caller frees `ret_result` with capture_result_done(). Errors: those of preflight
+ * and of the rehearsal, "criu-…", "cuda-…", "snapshot-…", "disk-full", "interrupted" and
+ * others. */
+int capture_run(const struct capture_request *request, struct capture_result *ret_result,
+                struct error *error);
+
+struct preflight_report;
+
+/* Checks whether capture_run() could save the tree, with the same checks, and changes nothing. The
+ * caller frees the report with preflight_report_done(). */
+int capture_preflight(const struct capture_request *request, struct preflight_report *ret_report,
+                      struct error *error);
+
+void capture_result_done(struct capture_result *result);

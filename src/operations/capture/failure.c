@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the failure of a capture means. */
+#include "base/basic/catalogue.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/text.h"
+#include "base/proc/ending.h"
+#include "operations/capture/steps.h"
+
+enum { SHORT_LIFE_MSEC = 100 };
+
+int capture_explain_failure(const struct capture_source *source, int result, struct error *error)
+{
+    CLEANUP(free_ptr) char *before = NULL;
+
+    if (source->tree.count == 0 || capture_source_runs(source) ||
+        (!text_starts_with(error->code, "criu-") && !error_is(error, "process-gone")))
+        return result;
+    before = text_copy(error->message);
+    return error_set(error, "workload-ended", 0, "Process %d ended while it was being saved (%s)",
+                     (int)capture_source_main(source)->pid, before);
+}
+
+/* Whether a process of the tree ends within SHORT_LIFE_MSEC. */
+static bool process_ends_soon(const struct process_tree *tree)
+{
+    for (unsigned waited = 0; waited < SHORT_LIFE_MSEC; waited += SHORT_LIFE_MSEC / 10) {
+        for (size_t i = 0; i < tree->count; i++) {
+            if (!process_runs(&tree->processes[i]))
+                return true;
+        }
+        clock_sleep_msec(SHORT_LIFE_MSEC / 10);
+    }
+    return false;
+}
+
+bool capture_may_repeat(const struct capture *capture, const struct error *error)
+{
+    /* Returning the GPU memory to the source can fail although the snapshot is published. Another
+     * attempt would then create a second snapshot. */
+    if (snapshot_writer_is_published(capture->snapshot.writer))
+        return false;
+    if (code_has(error->code, RETRY_AT_ONCE))
+        return true;
+    /* All members of a group have to decide alike. */
+    return code_has(error->code, RETRY_IF_PROCESS_ENDS) &&
+           (capture->request->group || process_ends_soon(&capture->source.tree));
+}

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Saves what a restore needs from the file system, while the tree is frozen. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/fault.h"
+#include "base/basic/text.h"
+#include "base/proc/descriptors.h"
+#include "base/proc/maps.h"
+#include "base/proc/process.h"
+#include "base/proc/restricted-files.h"
+#include "host/criu/images/images.h"
+#include "host/state/enter.h"
+#include "host/state/file-identity.h"
+#include "host/state/kept-files.h"
+#include "host/state/kinds.h"
+#include "host/workload/supervisor.h"
+#include "operations/capture/container.h"
+#include "operations/capture/socket-names.h"
+#include "operations/capture/steps.h"
+
+/* Returns whether a file is saved in another way, with the tree's own /dev/shm or with the
+ * container, or is provided by the supervisor. */
+static bool is_saved(const char *path, const void *context)
+{
+    const struct capture *capture = context;
+
+    if (text_starts_with(path, SUPERVISOR_DIRECTORY "/"))
+        return true;
+    if (capture->source.container)
+        return capture_container_saves(capture, path);
+    return capture_source_has_private_shm(&capture->source) && text_starts_with(path, "/dev/shm/");
+}
+
+/* Sets the element of `set` that belongs to the file with this name, if it is in the list. */
+static bool set_file(bool *set, const struct criu_file *files, size_t count, const char *name,
+                     bool value)
+{
+    const struct criu_file *file = criu_files_find(files, count, name);
+
+    if (file)
+        set[file - files] = value;
+    return file != NULL;
+}
+
+static bool find_mapped(pid_t pid, const struct criu_file *files, size_t count, bool *set)
+{
+    CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
+    bool found = false;
+
+    (void)mapping_table_read(pid, &table, NULL);
+    for (size_t i = 0; i < table.count; i++) {
+        const struct mapping *mapping = &table.mappings[i];
+
+        if (mapping->shared && mapping->writable)
+            found |= set_file(set, files, count, mapping->name, true);
+    }
+    return found;
+}
+
+static void remove_open(pid_t pid, const struct criu_file *files, size_t count, bool *set)
+{
+    struct descriptor_table table = DESCRIPTOR_TABLE_INIT;
+
+    (void)descriptor_table_read(pid, &table, NULL);
+    for (size_t i = 0; i < table.count; i++)
+        (void)set_file(set, files, count, table.descriptors[i].target, false);
+    descriptor_table_done(&table);
+}
+
+/*
+ * Sets for each file whether it is mapped for writing, and whether it is not open besides. CRIU's
+ * images don't say how a file is mapped. The tree is frozen, and a Python server has a thousand
+ * mapped files, so each process is read once and not for each file.
+ */
+static void find_mapped_for_writing(const struct process_tree *tree, const struct criu_file *files,
+                                    size_t count, bool *mapped, bool *only_mapped)
+{
+    bool found = false;
+
+    for (size_t i = 0; i < tree->count; i++)
+        found |= find_mapped(tree->processes[i].pid, files, count, mapped);
+    memcpy(only_mapped, mapped, count * sizeof *mapped);
+    for (size_t i = 0; found && i < tree->count; i++)
+        remove_open(tree->processes[i].pid, files, count, only_mapped);
+}
+
+int capture_open_bulk(void *context, struct bulk_writer **ret_bulk, struct error *error)
+{
+    const struct capture *capture = context;
+
+    return snapshot_writer_begin_bulk(capture->snapshot.writer, ret_bulk, error);
+}
+
+/* Checks that a snapshot of a container reveals no deleted file that its processes couldn't read,
+ * and reads their rights into `threads`. */
+static int check_container_rights(const struct capture_snapshot *snapshot,
+                                  struct criu_threads *threads, struct error *error)
+{
+    int r = criu_threads_read(snapshot->images, threads, error);
+
+    return r < 0 ? r
+                 : criu_images_check_deleted(snapshot->images, snapshot->stored, threads, error);
+}
+
+static void save_kinds_of_state(struct capture *capture, int root, const struct criu_file *files,
+                                size_t count)
+{
+    CLEANUP(free_ptr) bool *mapped = allocate((count + 1) * sizeof *mapped);
+    CLEANUP(free_ptr) bool *only_mapped = allocate((count + 1) * sizeof *only_mapped);
+    const struct file_identities_request request = {
+        .files = files,
+        .only_mapped = only_mapped,
+        .stays_mapped = capture->request->leave_running ? mapped : NULL,
+        .on_volumes = capture->source.container != NULL,
+        .count = count,
+        .root = root,
+        .is_saved = is_saved,
+        .context = capture,
+    };
+    const struct state_source source = {.tree = &capture->source.tree,
+                                        .files = &request,
+                                        .sockets = capture->extra_state.sockets,
+                                        .names = capture->source.connections.names};
+
+    find_mapped_for_writing(source.tree, files, count, mapped, only_mapped);
+    capture->extra_state.members = state_save(&source);
+}
+
+static int check_restricted_files(const struct capture_source *source, struct error *error)
+{
+    const struct process_tree *tree = &source->tree;
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < tree->count; i++) {
+        struct descriptor_table table = DESCRIPTOR_TABLE_INIT;
+
+        (void)descriptor_table_read(tree->processes[i].pid, &table, NULL);
+        for (size_t j = 0; r == 0 && j < table.count; j++) {
+            if (proc_file_is_restricted(&table.descriptors[j], &tree->processes[i], tree,
+                                        source->container != NULL))
+                r = error_set(error, "proc-file-restricted", 0, "Process %d has %s open",
+                              (int)tree->processes[i].pid, table.descriptors[j].target);
+        }
+        descriptor_table_done(&table);
+    }
+    return r;
+}
+
+/* CRIU opens files before it creates threads. Programs mostly have such files open only for a
+ * moment, so preflight may have missed them. */
+static int check_proc_files(const struct capture_source *source, const struct criu_file *files,
+                            size_t count, struct error *error)
+{
+    bool restricted = false;
+
+    for (size_t i = 0; i < count; i++) {
+        if (process_tree_has_inner_file(&source->tree, files[i].name))
+            return error_set(error, "proc-file", 0, "A process has %s open", files[i].name);
+        restricted |= proc_file_may_be_restricted(files[i].name);
+    }
+    return restricted ? check_restricted_files(source, error) : 0;
+}
+
+int capture_save_files(struct capture *capture, struct error *error)
+{
+    static const struct rootfs_ids same_ids;
+    const struct capture_source *source = &capture->source;
+    const struct capture_snapshot *snapshot = &capture->snapshot;
+    CLEANUP(close_fd) int root = open_root_of(source->namespace_pid);
+    CLEANUP(criu_threads_done) struct criu_threads threads = CRIU_THREADS_INIT;
+    struct kept_files_request request = {
+        .snapshot = snapshot_writer_directory(snapshot->writer),
+        .root = root,
+        .ids = source->container ? &source->container->view.ids : &same_ids,
+        .mounts = source->container ? &source->container->view.mounts : NULL,
+        .remaps = capture->extra_state.remaps,
+        .readers = source->container ? &threads : NULL,
+        .is_saved = is_saved,
+        .context = capture,
+    };
+    struct criu_file *files = NULL;
+    int r = fault_point("capture-files", error);
+
+    if (r < 0)
+        return r;
+    if (root < 0)
+        return error_set(error, "process-gone", errno, "Can't open the root directory");
+    r = socket_names_update(&source->tree, snapshot->images, root, source->connections.names,
+                            error);
+    /* Volumes may hold files that the processes can't read, and a snapshot must not reveal
+     * those. */
+    if (r == 0 && source->container)
+        r = check_container_rights(snapshot, &threads, error);
+    /* files.img can be large, and the tree is frozen meanwhile. So it is decoded only once, after
+     * the names of sockets in it are right. */
+    if (r == 0)
+        r = criu_images_files(snapshot->images, &files, &request.count, error);
+    if (r != 0)
+        return r;
+    request.files = files;
+    r = check_proc_files(source, files, request.count, error);
+    /* Files of a container are restored with it. Only those on its volumes are compared. */
+    if (r == 0 && source->container) {
+        capture_container_find_used_mounts(source->container, files, request.count);
+        r = capture_container_save(capture, files, request.count, error);
+    }
+    if (r == 0)
+        save_kinds_of_state(capture, root, files, request.count);
+    if (r == 0)
+        r = kept_files_save(&request, error);
+    criu_files_free(files, request.count);
+    return r;
+}

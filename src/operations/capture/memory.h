@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Saves large memory of the processes beside CRIU's images, while CRIU writes these. */
+#pragma once
+
+#include "host/memory/save.h"
+
+struct capture;
+
+struct capture_memory {
+    struct memory_selection selection; /* empty: CRIU saves everything */
+    struct memory_save *save;          /* the running copy, or NULL */
+};
+
+/* Starts the copy. The tree must be frozen, and CRIU must not have read its memory yet. */
+int capture_memory_start(struct capture *capture, struct error *error);
+
+/* Reports how much of the remaining memory CRIU has written. `context` is the capture. */
+void capture_memory_report_criu(void *context);
+
+/* Waits for the end of the copy, after CRIU has written its images. */
+int capture_memory_finish(struct capture *capture, struct error *error);
+
+void capture_memory_done(struct capture_memory *memory);

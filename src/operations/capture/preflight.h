@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds every known reason why a snapshot could fail, and changes nothing: it only reads /proc and
+ * socket tables. Each finding has a code of the catalogue, which explains the cause and the cure,
+ * and a message with details. A refusal is something that CRIU or the NVIDIA driver really can't
+ * save or restore; docs/preflight.md says how each one was tried.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/basic/error.h"
+#include "base/proc/mounts.h"
+#include "base/proc/tree.h"
+#include "data/copy/compression.h"
+#include "host/criu/session.h"
+#include "host/gpu/worker/group.h"
+#include "operations/capture/connections.h"
+
+enum preflight_level {
+    PREFLIGHT_NOTE,   /* for information */
+    PREFLIGHT_WARN,   /* can be saved, but a restore may lack something */
+    PREFLIGHT_REFUSE, /* can't be saved, or can't be restored */
+};
+
+struct preflight_request {
+    pid_t root;       /* root of the tree, in our pid namespace */
+    pid_t main;       /* process that receives the signal to end the workload; 0: the root */
+    pid_t supervisor; /* reads the output of a restored workload; 0: none */
+    bool leave_running;
+    enum tcp_policy tcp;
+    bool skip_in_flight;  /* connections that the tree has not accepted yet are dropped */
+    uint64_t ghost_limit; /* maximum size of a deleted file in bytes; 0: CRIU's default of 1 MiB */
+    enum compression compression;
+    bool rehearsal;   /* a rehearsal needs the memory of the tree a second time */
+    bool private_shm; /* the tree has its own /dev/shm, which is saved with the snapshot */
+    /* the tree is a container, and CRIU works with the changes of src/host/criu/inside */
+    bool contained;
+    const struct mount_table *container_mounts; /* from its view; NULL: not a container */
+    const struct error *container_files; /* if it has a code: why changed files can't be saved */
+    bool container_removed;   /* its engine removes it when it ends, with unnamed volumes */
+    bool container_restarted; /* its engine starts it again when it ends */
+    const char *service;      /* systemd starts the tree again under this name; NULL: it does not */
+    const struct connections *connections; /* of the tree; NULL: unknown */
+    unsigned entered;  /* namespaces of the root that CRIU enters: 1 << enum namespace_kind */
+    const char *store; /* directory of the store, whose free space is checked; NULL: no check */
+    /* To estimate the size of the snapshot, in bytes: memory on all GPUs, and files of the
+     * container that are saved. */
+    uint64_t device_memory, container_file_bytes;
+    bool device_memory_staged; /* device memory is copied to host memory first */
+
+    const struct cuda_group *cuda; /* all processes with CUDA state; NULL: unknown */
+    bool mig;                      /* a GPU of the tree is divided (MIG) */
+    bool mps;                      /* the tree is a client of an MPS server */
+};
+
+struct preflight_finding {
+    const char *code; /* code of the catalogue; static */
+    enum preflight_level level;
+    pid_t pid;     /* 0: concerns the whole tree or the machine */
+    char *command; /* command of that process; NULL if `pid` is 0; owned */
+    char *what;    /* which descriptor, path or process; owned */
+    char *details; /* a likely cause or a hint; or NULL; owned */
+    /* 1, or the number of findings that this one stands for: they differ only in the descriptor or
+     * the process, and this is the first of them */
+    size_t count;
+};
+
+struct preflight_report {
+    struct preflight_finding *findings; /* refusals first, then warnings, then notes */
+    size_t count;
+    size_t omitted; /* number of further findings with codes that already have many */
+};
+
+#define PREFLIGHT_REPORT_INIT ((struct preflight_report){0})
+
+/*
+ * Checks the tree. Returns 0 even if the report contains refusals. The caller frees the report with
+ * preflight_report_done(). Fails if the root process can't be examined. May start a child process
+ * to read a network namespace. Errors: "process-gone", "process-unreadable", "tree-too-large".
+ */
+int preflight_run(const struct preflight_request *request, struct preflight_report *ret,
+                  struct error *error);
+
+void preflight_report_done(struct preflight_report *report);
+
+/* Returns the finding as text: "process 12 (server): descriptor 3 is … (details), and 2 more like
+ * it". The caller frees it. */
+char *preflight_finding_text(const struct preflight_finding *finding);
+
+/* Returns "note", "warn" or "refuse". */
+const char *preflight_level_name(enum preflight_level level);
+
+/* Returns the number of findings of this level. */
+size_t preflight_report_count(const struct preflight_report *report, enum preflight_level level);
+
+/* If the report contains refusals, sets `error` to the code of the first one, with a message that
+ * lists all, and returns a negative errno. Returns 0 otherwise. */
+int preflight_report_error(const struct preflight_report *report, struct error *error);

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks how the tree uses GPUs, and what its processes share with others. */
+#include <string.h>
+
+#include "base/basic/text.h"
+#include "host/gpu/memory/unmovable.h"
+#include "operations/capture/preflight/inspection.h"
+
+/* Only processes with the library can be asked. */
+static void check_shared_memory(struct inspection *inspection, const struct process *process)
+{
+    const struct gpumem_reply reply = shared_memory_of(process->pid);
+    const struct unmovable_memory *memory;
+
+    if (reply.foreign > 0)
+        finding_add(inspection, "gpu-memory-ranks", PREFLIGHT_NOTE, process, NULL,
+                    "it shares %llu pieces of GPU memory, which a restore brings back",
+                    (unsigned long long)reply.foreign);
+    for (size_t i = 0; (memory = unmovable_memory_at(reply.unmovable, i)); i++)
+        finding_add(inspection, memory->code, PREFLIGHT_REFUSE, process, text_copy(memory->cure),
+                    "it %s", memory->what);
+}
+
+static bool has_nccl(const struct inspected *inspected)
+{
+    for (size_t i = 0; i < inspected->mappings.count; i++) {
+        const char *name = inspected->mappings.mappings[i].name;
+
+        if (name && strstr(name, "/libnccl.so"))
+            return true;
+    }
+    return false;
+}
+
+/* Without the GPU memory library, the driver saves NCCL ranks that share memory, but can't restore
+ * them. Only the library could show whether they share any, so this is a warning. */
+static void check_ranks_without_library(struct inspection *inspection)
+{
+    const struct cuda_group *group = inspection->request->cuda;
+    size_t count = 0;
+
+    for (size_t i = 0; group && i < inspection->count; i++) {
+        for (size_t k = 0; k < group->count; k++)
+            count += group->processes[k].pid == inspection->processes[i].process->pid &&
+                     device_path_at(group->processes[k].path)->stages &&
+                     has_nccl(&inspection->processes[i]);
+    }
+    if (count > 1)
+        finding_add(inspection, "nccl-without-library", PREFLIGHT_WARN, NULL,
+                    text_copy("start the workload with snapshotctl run"),
+                    "%zu processes have loaded NCCL, but not the GPU memory library", count);
+}
+
+void check_gpus(struct inspection *inspection)
+{
+    const struct cuda_group *group = inspection->request->cuda;
+
+    if (inspection->request->mig)
+        finding_add(inspection, "gpu-mig-in-use", PREFLIGHT_REFUSE, NULL, NULL,
+                    "the tree uses a partition of a GPU (MIG)");
+    if (inspection->request->mps)
+        finding_add(inspection, "gpu-mps-in-use", PREFLIGHT_REFUSE, NULL, NULL,
+                    "the tree uses its GPU through an MPS server");
+    check_ranks_without_library(inspection);
+    for (size_t i = 0; group && i < group->count; i++) {
+        const struct process *process =
+            process_tree_find(&inspection->tree, group->processes[i].pid);
+
+        if (process && device_path_at(group->processes[i].path)->hands_over)
+            check_shared_memory(inspection, process);
+    }
+}

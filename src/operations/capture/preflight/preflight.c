@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "operations/capture/preflight.h"
+
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "operations/capture/preflight/inspection.h"
+
+static void (*const checks[])(struct inspection *inspection) = {
+    check_machine,      check_processes,       check_threads,      check_namespaces,
+    check_descriptors,  check_limits,          check_epolls,       check_devices,
+    check_mappings,     check_files,           check_unix_sockets, check_sockets,
+    check_lost_state,   check_outside,         check_gpus,         check_space,
+    check_socket_files, check_mounts,          check_queues,       check_container_end,
+    check_resources,    check_container_files, check_writes,       check_labels,
+    check_user_mapping,
+};
+
+int preflight_run(const struct preflight_request *request, struct preflight_report *ret,
+                  struct error *error)
+{
+    struct inspection inspection;
+    int r = inspection_read(request, &inspection, error);
+
+    if (r == 0) {
+        bool is_kernel = inspection.tree.processes[0].kernel_thread;
+        /* Some checks open files of the tree, which would break a write lease. */
+        bool checkable = !is_kernel && !refuse_write_leases(&inspection);
+
+        if (is_kernel)
+            finding_add(&inspection, "kernel-thread", PREFLIGHT_REFUSE,
+                        &inspection.tree.processes[0], NULL, "it is a kernel thread");
+        for (size_t i = 0; checkable && i < sizeof checks / sizeof checks[0]; i++)
+            checks[i](&inspection);
+        *ret = inspection.report;
+        inspection.report = PREFLIGHT_REPORT_INIT;
+    }
+    inspection_done(&inspection);
+    return r;
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* All steps of a restore in order, for every kind of target. */
+#include "base/basic/fault.h"
+#include "base/basic/interrupt.h"
+#include "host/state/remap.h"
+#include "operations/restore/steps.h"
+
+static int check_kind_of_snapshot(const struct restore *restore, struct error *error)
+{
+    const char *id = snapshot_id(restore->snapshot);
+
+    if (restore->saved->is_container && !restore->ops->is_container)
+        return error_set(error, "needs-container", 0, "Snapshot %s was taken of a container", id);
+    if (!restore->saved->is_container && restore->ops->is_container)
+        return error_set(error, "not-a-container", 0, "Snapshot %s was not taken of a container",
+                         id);
+    return 0;
+}
+
+/* Opens the snapshot and checks it against the target. Changes nothing. */
+static int check_snapshot(struct restore *restore, struct error *error)
+{
+    int r = restore->ops->find ? restore->ops->find(restore, error) : 0;
+
+    if (r == 0)
+        r = restore_open(restore, error);
+    if (r == 0)
+        r = check_kind_of_snapshot(restore, error);
+    if (r == 0)
+        r = restore_choose_tcp(restore, error);
+    if (r == 0)
+        r = criu_find(&restore->criu, error);
+    if (r == 0)
+        r = criu_check_snapshot(&restore->criu, snapshot_manifest(restore->snapshot),
+                                restore->options->reporter, error);
+    if (r == 0)
+        r = restore->ops->check(restore, error);
+    return r < 0 ? r : fault_point("restore-check", error);
+}
+
+/* CRIU restores the processes, and keeps them stopped until everything about them is right. */
+static int restore_processes(struct restore *restore, struct criu_session *session,
+                             struct error *error)
+{
+    const struct restore_target_ops *ops = restore->ops;
+    int r = restore_request_processes(restore, session, error);
+
+    for (enum criu_stop stop = ops->first_stop; r == 0 && stop <= ops->last_stop; stop++) {
+        pid_t pid = 0;
+
+        r = criu_session_reach(session, stop, &pid, error);
+        /* Once the processes run, a directory with such a name may be their own. */
+        if (r == 0 && stop == CRIU_STOP_READY)
+            remap_remove_directories(STEAL_PTR(restore->directories), restore->present.root);
+        if (r == 0)
+            r = ops->at_stop(restore, stop, pid, error);
+        if (r == 0 && stop == CRIU_STOP_RESTORED)
+            r = restore_complete_stopped_processes(restore, error);
+    }
+    return r;
+}
+
+static int restore_steps(struct restore *restore, struct error *error)
+{
+    const struct restore_target_ops *ops = restore->ops;
+    struct criu_session *session = NULL;
+    int r;
+
+    phases_next(&restore->phases, "check");
+    r = check_snapshot(restore, error);
+    if (r < 0)
+        return r;
+
+    phases_next(&restore->phases, "prepare");
+    r = ops->prepare(restore, error);
+    if (r < 0)
+        return r;
+    restore->directories = remap_missing_directories(restore->images, restore->present.root);
+    r = ops->start_criu(restore, &session, error);
+    if (r < 0)
+        return r;
+
+    phases_next(&restore->phases, "restore");
+    r = restore_processes(restore, session, error);
+    criu_session_free(session);
+    r = restore_finish_gpus(restore, r, error);
+    if (r < 0 || !ops->release)
+        return r;
+
+    r = fault_point("restore-resumed", error);
+    return r < 0 ? r : ops->release(restore, error);
+}
+
+int restore_perform(struct restore *restore, struct error *error)
+{
+    const bool rehearses = !restore->ops->release;
+    struct error failure = ERROR_INIT;
+    int r;
+
+    phases_begin(&restore->phases, restore->options->reporter);
+    interrupt_set_timeout(rehearses ? 0 : restore->options->timeout_seconds);
+    r = restore_steps(restore, &failure);
+    interrupt_set_timeout(0);
+    restore_explain_failure(restore, &failure);
+    if (r < 0 || rehearses)
+        restore->ops->undo(restore);
+    else
+        restore->ops->keep(restore);
+    group_leave(STEAL_PTR(restore->group), &failure);
+    /* The files of a rehearsal end with it. Its capture has a copy of the log (`criu_log`). */
+    restore_finish_logs(restore, r < 0 && !rehearses ? &failure : NULL);
+    error_move(r < 0 ? error : NULL, &failure);
+    return r;
+}

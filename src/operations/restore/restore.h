@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A restore starts the processes of a published snapshot again. Either all of them run at the end,
+ * or none exists.
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/basic/error.h"
+#include "base/basic/reporter.h"
+#include "host/criu/session.h"
+#include "host/records/workloads.h"
+#include "host/workload/supervisor.h"
+
+struct store;
+
+/* Options of every kind of restore. */
+struct restore_options {
+    struct store *store;   /* store with the snapshot */
+    const char *state;     /* directory with the state of workloads and the logs */
+    const char *reference; /* ID or ID@VERSION */
+    const char *device_map;
+    /* For the snapshot of a member of a group. Members with the same name of a replica, or with
+     * none, are restored together. `alone`: without the others. */
+    const char *replica;
+    bool alone;
+    bool without_gpus; /* don't restore the state on GPUs: the processes can't run then */
+    /* don't verify the contents of bulk files; everything else is always checked */
+    bool skip_verify;
+    bool tcp_given;
+    enum tcp_policy tcp; /* used if `tcp_given`; otherwise that of the snapshot */
+    unsigned timeout_seconds;
+    const char *logs;     /* directory for CRIU's logs (in `.logs`); NULL: `state` */
+    const char *criu_log; /* file to which CRIU's log is copied at the end, or NULL */
+    int log_level;        /* log level of CRIU, 0 to 4 */
+    struct reporter *reporter;
+};
+
+enum restore_pids {
+    RESTORE_PIDS_DEFAULT, /* as in the source: an own pid namespace, or the machine's */
+    RESTORE_PIDS_SAME,    /* the same ids, in the machine's pid namespace */
+    RESTORE_PIDS_NEW,     /* a new pid namespace */
+};
+
+struct restore_request {
+    struct restore_options options;
+    const char *name; /* name of the restored workload; NULL: that of the source */
+    enum restore_pids pids;
+    bool own_network;
+    bool any_files;     /* restore even if files that the processes had open have changed since */
+    bool append_output; /* the same for output files, at whose end the processes continue */
+};
+
+struct restore_result {
+    struct workload workload; /* the recorded state of the workload */
+    char *log;                /* path of its log */
+    long log_start;           /* bytes in the log before the restore */
+    char *reference;          /* ID@VERSION */
+    double seconds;
+    json_t *phases;
+};
+
+/* Restores a workload. `ret_supervisor` is for a terminal that stays attached; the caller frees it
+ * with supervisor_done(), and `ret_result` with restore_result_done(). Errors: "snapshot-…",
+ * "workload-exists", "pid-taken", "criu-…", "cuda-…", "file-changed" and others. */
+int restore_run(const struct restore_request *request, struct restore_result *ret_result,
+                struct supervisor *ret_supervisor, struct error *error);
+
+/* The same up to the moment before the processes would run (rehearsal.h). Then undoes it. */
+int restore_rehearse_tree(const struct restore_request *request, struct error *error);
+
+void restore_result_done(struct restore_result *result);

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A restore as a workload of this machine. Private to src/operations/restore. */
+#pragma once
+
+#include "operations/restore/steps.h"
+
+struct tree_restore {
+    struct restore common;
+    const struct restore_request *request;
+    enum workload_mode mode;
+    char *name;
+    int directory, lock; /* open directory with the state of the workload, and its lock */
+    bool record_is_new;
+    bool changes_files; /* files and links may have been created for CRIU */
+    int machine;        /* "/" */
+    pid_t root;         /* root of the restored tree, once it runs */
+    long log_start;
+    /* Programs of the supervisor from the snapshot; -1: not needed. */
+    int root_process, gpu_library;
+    int shm;         /* filled tmpfs for its own /dev/shm; -1: it gets none, or an empty one */
+    int criu_sender; /* CRIU sends its own socket through this one */
+    struct supervisor supervisor;
+    struct workload workload;
+};
+
+/* Checks that the process ids are free, if the restore needs the same ones in the machine's pid
+ * namespace. Waits a moment for zombies (check-ids.c). Error: "pid-taken". */
+int tree_restore_check_ids(const struct tree_restore *restore, struct error *error);
+
+/* Checks that no other process uses the names and addresses that the processes listen on
+ * (check-addresses.c). Errors: "address-taken", "socket-taken". */
+int tree_restore_check_addresses(const struct tree_restore *restore, struct error *error);
+
+/* Notes ("later-changes") that the workload ran on after the checkpoint and was not saved again
+ * (later-changes.c). */
+void tree_restore_report_later_changes(const struct tree_restore *restore);
+
+/* Runs in the supervisor: restores the shared memory, then starts CRIU (start-criu.c). It is a
+ * supervisor_begin_function; `context` is a struct tree_restore. */
+int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context,
+                             struct supervisor_begun *ret_begun, struct error *error);

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/agent/node/step.h"
+
+#include "programs/agent/node/parts.h"
+
+struct effect *node_step(struct node *node, const struct event *event)
+{
+    struct step step = {.node = node, .now_usec = event->now_usec};
+
+    step.end = &step.first;
+    switch (event->kind) {
+    case EVENT_OPERATION_RUNNING:
+        if (event->order->kind == ORDER_PREFETCH)
+            prefetch_running(&step, event->order->key);
+        else
+            operation_running(&step, event);
+        break;
+    case EVENT_OPERATION_RESTORED:
+        operation_restored(&step, event);
+        break;
+    case EVENT_OPERATION_ENDED:
+        if (event->order->kind == ORDER_PREFETCH)
+            prefetch_ended(&step, event->order, event->result);
+        else
+            operation_ended(&step, event);
+        break;
+    case EVENT_OPERATION_UNREADABLE:
+        operation_unreadable(&step, event);
+        break;
+    case EVENT_JOURNAL_READ:
+        node->journal_read = true;
+        break;
+    case EVENT_PODS_LISTED:
+        /* Also checks pods from the journal, as they may not exist any more. */
+        for (const struct node_pod *pod = node->pods; pod; pod = pod->next)
+            pod_check_soon(&step, pod);
+        break;
+    case EVENT_POD:
+        pod_changed(&step, event);
+        break;
+    case EVENT_REPORT_DUE:
+        report_due(&step, event);
+        break;
+    case EVENT_REPORTED:
+        report_accepted(&step, event);
+        break;
+    }
+    prefetch_update(&step);
+    return step.first;
+}

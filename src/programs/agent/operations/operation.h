@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Carries out an order. Each operation has a process of its own, with all privileges, which
+ * continues if the agent ends. It also notifies the workload where that must not wait for an agent.
+ *
+ * A result is a JSON object with "ok". A failure also has "code", "message" and "cure". Optional:
+ * "id", "snapshot", "path", "bytes", "seconds", "frozen_seconds", "phases", "pid", "container_id",
+ * "first_process" (of the container), "snapshots", "notes" (warnings for the user),
+ * "differences" (from the source of a snapshot that exists already),
+ * "already" (there was nothing to do), "not_running" (no attempt was made, as the container does
+ * not run or was not found yet), "ended" (the container was killed), "final" (there must be no
+ * other attempt: it would fail again, or the workload was notified of the failure), "refused" (the
+ * request is not valid).
+ */
+#pragma once
+
+#include <jansson.h>
+
+#include "base/basic/reporter.h"
+#include "host/container/runtime.h"
+#include "operations/capture/capture.h"
+#include "operations/restore/container/restore.h"
+#include "programs/agent/journal/outcome.h"
+#include "programs/agent/requests/order.h"
+#include "programs/agent/settings.h"
+
+/* Returns a new reference to the result, never NULL. `outcome`: the results of earlier operations
+ * on the container. `progress`: a socket (-1: none) that gets the result of a restore so far, as a
+ * line of JSON, when the restored program runs. */
+json_t *operation_run(struct order *order, const struct outcome *outcome,
+                      const struct agent_settings *settings, int progress);
+
+/* The rest is for the files of this folder. */
+
+struct operation {
+    struct order *order;
+    const struct outcome *outcome;
+    const struct agent_settings *settings;
+    struct container container;
+    json_t *pod; /* from the API server, after operation_check_pod(); NULL: a request by HTTP */
+    bool target_waits; /* the container of a restore has an entry point that waits for it */
+    struct store *store;
+    char *claim;     /* mount point to be removed at the end; NULL: none */
+    pid_t query_pid; /* child process that reads the pod from the API server */
+    int answer;      /* pipe from it */
+    struct reporter reporter;
+    json_t *result;
+    int progress;
+};
+
+int operation_capture(struct operation *operation, struct error *error);
+int operation_restore(struct operation *operation, struct error *error);
+int operation_notify(struct operation *operation, struct error *error);
+int operation_prefetch(struct operation *operation, struct error *error);
+
+/* What the order asks for. It borrows from `operation` and `facts` (container_facts()). */
+struct capture_request operation_capture_request(struct operation *operation, json_t *facts);
+
+/* What the order asks for, and which differences between source and target are accepted. It borrows
+ * from `operation` and `reference`. */
+struct container_restore_request operation_restore_request(struct operation *operation,
+                                                           const char *reference);
+
+/* The part of operation_notify() for a restore whose process was killed before it notified the
+ * workload. */
+int operation_notify_restore(struct operation *operation, struct error *error);
+
+/* Checks that a pod, or a client of the HTTP API, may ask for such an order (check.c).
+ * "pod-asks-not" */
+int operation_check_members(const struct operation *operation, struct error *error);
+
+/* Starts a request for the pod of the order to the API server. */
+int operation_query_pod(struct operation *operation, struct error *error);
+void operation_query_done(struct operation *operation);
+
+/* Waits for the answer of the API server. Checks that the container belongs to this pod, that the
+ * pod asks for this order, and that it was not carried out before. A failure here is not an
+ * attempt. "pod-asks-not", "pod-done", and the codes of kube/client/client.h */
+int operation_check_pod(struct operation *operation, struct error *error);
+
+/* The same for an ORDER_PREFETCH, whose pod may have no container yet. */
+int operation_check_prefetch(struct operation *operation, struct error *error);
+
+/* Finds the container of the order, and checks the uid of its pod. If a later call may find it,
+ * this one is not an attempt. */
+int operation_find_container(struct operation *operation, struct error *error);
+
+/* Fails with the problem of an invalid request. 0: the request is valid. */
+int operation_check_request(struct operation *operation, struct error *error);
+
+/* Adds the record of the container's template to `facts` (validity.c). */
+int operation_record_template(struct operation *operation, json_t *facts, struct error *error);
+
+/* Adds to the result in what the container differs from the source of a snapshot that exists
+ * already. `saved`: the member `container` of its manifest. */
+void operation_compare_existing(struct operation *operation, const json_t *saved);
+
+/* The member `check` of a request to restore. `context`: the operation. "target-template" */
+int operation_check_template(void *context, const struct snapshot *snapshot, struct error *error);
+
+/* Finds and opens the directory with the snapshots (storage.c). */
+int operation_open_store(struct operation *operation, struct error *error);
+void operation_close_store(struct operation *operation);
+
+/* Whether this failure is final, so that the workload is notified. Records that in the result. */
+bool operation_is_final(struct operation *operation, const struct error *failure);
+
+/* Adds a warning to the result. */
+void operation_note(struct operation *operation, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));

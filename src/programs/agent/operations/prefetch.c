@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An order to read a snapshot into memory before a pod needs it. */
+#include <errno.h>
+#include <sys/resource.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/text.h"
+#include "base/proc/maps.h"
+#include "data/snapshot/pin.h"
+#include "data/snapshot/prefetch.h"
+#include "data/snapshot/snapshot.h"
+#include "data/store/store.h"
+#include "programs/agent/operations/operation.h"
+
+enum { LOWEST_PRIORITY = 19 };
+
+/* Pages of files are the first that the kernel takes back, so programs don't lose memory. But
+ * reading much more than what is free displaces files that others use. */
+static int check_memory(const struct operation *operation, const struct snapshot *snapshot,
+                        struct error *error)
+{
+    unsigned percent = operation->settings->prefetch_percent;
+    uint64_t available = memory_available(), limit = available / 100 * percent;
+    CLEANUP(free_ptr) char *needed = text_bytes(snapshot_bytes(snapshot));
+    CLEANUP(free_ptr) char *permitted = text_bytes(limit);
+
+    if (snapshot_bytes(snapshot) <= limit)
+        return 0;
+    return error_set(error, "prefetch-memory", ENOMEM,
+                     "%s@%s has %s, and may use %s (restore.prefetchMemoryPercent: %u)",
+                     snapshot_id(snapshot), snapshot_version(snapshot), needed, permitted, percent);
+}
+
+/* A snapshot that does not fit is still in memory for now, so that is no failure. */
+static void pin_snapshot(struct operation *operation, const struct snapshot *snapshot)
+{
+    const struct agent_settings *settings = operation->settings;
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    CLEANUP(free_ptr) char *text = NULL;
+
+    if (snapshot_pin(snapshot, settings->prefetch_pin_sec, settings->prefetch_percent, &error) == 0)
+        text = text_format("locked for %u s", settings->prefetch_pin_sec);
+    else
+        text = text_format("not locked: %s [%s]", error.message, error.code);
+    (void)json_object_set_new(operation->result, "pin", json_string(text));
+}
+
+static int read_snapshot(struct operation *operation, const struct snapshot *snapshot,
+                         struct error *error)
+{
+    uint64_t start = clock_now_usec();
+    int r = check_memory(operation, snapshot, error);
+
+    if (r == 0)
+        r = snapshot_prefetch(snapshot, NULL, error);
+    if (r < 0)
+        return r;
+    if (operation->settings->prefetch_pin_sec > 0)
+        pin_snapshot(operation, snapshot);
+    (void)json_object_set_new(
+        operation->result, "snapshot",
+        json_sprintf("%s@%s", snapshot_id(snapshot), snapshot_version(snapshot)));
+    (void)json_object_set_new(operation->result, "bytes",
+                              json_integer((json_int_t)snapshot_bytes(snapshot)));
+    (void)json_object_set_new(operation->result, "seconds", json_real(clock_seconds_since(start)));
+    return 0;
+}
+
+int operation_prefetch(struct operation *operation, struct error *error)
+{
+    const struct order *order = operation->order;
+    CLEANUP(free_ptr) char *reference = order_reference(order->id, order->version);
+    struct snapshot *snapshot = NULL;
+    int r;
+
+    /* This also lowers the priority for I/O, which the kernel derives from the nice value. */
+    (void)setpriority(PRIO_PROCESS, 0, LOWEST_PRIORITY);
+    r = operation_check_prefetch(operation, error);
+    if (r == 0)
+        r = operation_open_store(operation, error);
+    if (r == 0)
+        r = store_materialize(operation->store, reference, &snapshot, error);
+    if (r == 0)
+        r = read_snapshot(operation, snapshot, error);
+    snapshot_free(snapshot);
+    return r;
+}

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/agent/reconciler/reconciler.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/basic/log.h"
+#include "base/basic/text.h"
+#include "programs/agent/reconciler/state.h"
+#include "programs/agent/report/job-lease.h"
+
+enum { SILENCE_MOST_USEC = 900000000 };
+
+/* An order of the HTTP API. */
+struct direct_order {
+    struct direct_order *next;
+    char *key;
+    reconciler_result_function *done;
+    void *context;
+};
+
+/* Whether the key was that of a direct order. */
+static bool finish_direct_order(struct reconciler *reconciler, const char *key,
+                                const json_t *result)
+{
+    for (struct direct_order **link = &reconciler->direct_orders; *link; link = &(*link)->next) {
+        struct direct_order *direct = *link;
+
+        if (!text_equal(direct->key, key))
+            continue;
+        *link = direct->next;
+        direct->done(result, direct->context);
+        free(direct->key);
+        free(direct);
+        return true;
+    }
+    return false;
+}
+
+/* The executor rejects an order only because of a defect in the agent. Its task fails, as it would
+ * wait for ever otherwise. */
+static void take_unreadable(struct reconciler *reconciler, const json_t *message)
+{
+    const char *key = json_string_value(json_object_get(message, "key"));
+    const json_t *result = json_object_get(message, "result");
+
+    if (key && !finish_direct_order(reconciler, key, result))
+        reconciler_step(
+            reconciler,
+            (struct event){.kind = EVENT_OPERATION_UNREADABLE, .key = key, .result = result});
+}
+
+static void take_message(struct reconciler *reconciler, const json_t *message)
+{
+    const char *state = json_string_value(json_object_get(message, "state"));
+    const json_t *result = json_object_get(message, "result");
+    struct order order = {0};
+    struct error error = ERROR_INIT;
+
+    if (text_equal(state, "unreadable"))
+        take_unreadable(reconciler, message);
+    else if (order_from_json(json_object_get(message, "order"), &order, &error) < 0)
+        log_warning("%s", error.message);
+    else if (text_equal(state, "restored"))
+        reconciler_step(
+            reconciler,
+            (struct event){.kind = EVENT_OPERATION_RESTORED, .order = &order, .result = result});
+    else if (!text_equal(state, "ended"))
+        reconciler_step(reconciler,
+                        (struct event){.kind = EVENT_OPERATION_RUNNING, .order = &order});
+    else if (finish_direct_order(reconciler, order.key, result))
+        operation_forget(reconciler, order.key);
+    else
+        reconciler_step(
+            reconciler,
+            (struct event){.kind = EVENT_OPERATION_ENDED, .order = &order, .result = result});
+    order_done(&order);
+    error_done(&error);
+}
+
+/* All messages about the journal were received: sorted, they can be handled. */
+static void take_ready(struct reconciler *reconciler)
+{
+    backlog_sort(&reconciler->backlog);
+    for (size_t i = 0; i < reconciler->backlog.count; i++)
+        take_message(reconciler, reconciler->backlog.messages[i]);
+    backlog_done(&reconciler->backlog);
+    reconciler_step(reconciler, (struct event){.kind = EVENT_JOURNAL_READ});
+    /* Not earlier, because an operation that the journal has would be begun again. */
+    if (reconciler->client)
+        pods_follow(reconciler);
+}
+
+static void on_message(json_t *message, void *context)
+{
+    struct reconciler *reconciler = context;
+
+    if (reconciler->node.journal_read)
+        take_message(reconciler, message);
+    else if (text_equal(json_string_value(json_object_get(message, "state")), "ready"))
+        take_ready(reconciler);
+    else
+        backlog_add(&reconciler->backlog, message);
+}
+
+static void on_channel_end(const struct error *error, void *context)
+{
+    struct reconciler *reconciler = context;
+
+    reconciler->broken(error, reconciler->context);
+}
+
+void reconciler_order(struct reconciler *reconciler, const struct order *order,
+                      reconciler_result_function *done, void *context)
+{
+    struct direct_order *direct = allocate(sizeof *direct);
+    struct order keyed = *order;
+
+    /* With the date, the key differs from those that an earlier agent has left in the journal. */
+    *direct = (struct direct_order){
+        .next = reconciler->direct_orders,
+        .key = text_format("asked.%lld.%llu", (long long)loop_date(reconciler->loop),
+                           (unsigned long long)++reconciler->direct_serial),
+        .done = done,
+        .context = context};
+    reconciler->direct_orders = direct;
+    keyed.key = direct->key;
+    order_send(reconciler, &keyed);
+}
+
+bool reconciler_is_synced(const struct reconciler *reconciler)
+{
+    return !reconciler->client || (reconciler->pods && kube_controller_is_synced(reconciler->pods));
+}
+
+bool reconciler_is_connected(const struct reconciler *reconciler)
+{
+    if (!reconciler->client)
+        return true;
+    if (!reconciler->pods)
+        return false;
+    return loop_now(reconciler->loop) - kube_controller_last_answer(reconciler->pods) <
+           SILENCE_MOST_USEC;
+}
+
+struct node_numbers reconciler_numbers(const struct reconciler *reconciler)
+{
+    return node_numbers(&reconciler->node);
+}
+
+int reconciler_new(const struct reconciler_options *options, struct reconciler **ret,
+                   struct error *error)
+{
+    struct reconciler *reconciler = allocate(sizeof *reconciler);
+    const struct agent_settings *settings = options->settings;
+    int r;
+
+    *reconciler = (struct reconciler){
+        .loop = options->loop,
+        .client = options->client,
+        .settings = settings,
+        .metrics = options->metrics,
+        .node = node_init(settings),
+        .broken = options->broken,
+        .context = options->context,
+    };
+    if (reconciler->client) {
+        reconciler->recorder = kube_recorder_new(reconciler->client, "snapshot", settings->node);
+        reconciler->reports = reports_new(reconciler);
+        reconciler->leases = job_leases_new(reconciler->client, settings->node);
+    }
+    r = channel_new(reconciler->loop, options->channel, on_message, on_channel_end, reconciler,
+                    &reconciler->channel, error);
+    if (r < 0) {
+        reconciler_free(reconciler);
+        return r;
+    }
+    *ret = reconciler;
+    return 0;
+}
+
+void reconciler_free(struct reconciler *reconciler)
+{
+    if (!reconciler)
+        return;
+    while (reconciler->direct_orders) {
+        struct direct_order *direct = reconciler->direct_orders;
+
+        reconciler->direct_orders = direct->next;
+        free(direct->key);
+        free(direct);
+    }
+    backlog_done(&reconciler->backlog);
+    kube_controller_free(reconciler->pods);
+    reports_free(reconciler);
+    kube_recorder_free(reconciler->recorder);
+    job_leases_free(reconciler->leases);
+    channel_free(reconciler->channel);
+    node_done(&reconciler->node);
+    free(reconciler);
+}

@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/agent/report/pod-events.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/basic/catalogue.h"
+#include "base/basic/cleanup.h"
+#include "base/basic/error-json.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "kube/client/object.h"
+#include "kube/controller/events.h"
+
+enum { CURE_MAXIMUM = 4096 };
+
+/* Whether a command of snapshotctl uses only the store, so that it works from any container. */
+static bool is_about_snapshots(const char *command)
+{
+    static const char *const commands[] = {"list", "inspect", "verify", "delete", "gc"};
+    size_t length = strspn(command, "abcdefghijklmnopqrstuvwxyz");
+
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        if (strlen(commands[i]) == length && memcmp(commands[i], command, length) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The advice for a pod, where that of the catalogue needs a command line. */
+static const char *find_cure(const char *code)
+{
+    static const struct {
+        const char *code, *cure;
+    } cures[] = {
+        {"snapshot-damaged",
+         "Take a new snapshot, with another id or version. Or copy the damaged files from a "
+         "backup: "
+         "`snapshotctl verify ID` lists them. If `snapshotctl list ID` shows a complete version, "
+         "the pod's annotation " ANNOTATION_VERSION " selects it."},
+        {"group-incomplete",
+         "Save the group again, or select an earlier version in the annotation " ANNOTATION_VERSION
+         " of each member."},
+        {"group-timeout", "Start one pod for each rank, and check that each gets a node."},
+        {"target-image",
+         "Take a snapshot of the new image, with a new id, or use the image that `snapshotctl "
+         "inspect ID` shows. If the relevant files are identical, give the pod the "
+         "annotation " ANNOTATION_SKIP_COMPATIBILITY "=true."},
+        {"io-uring-in-use",
+         "Give the pod a seccomp profile that blocks io_uring: that of the chart, or "
+         "RuntimeDefault "
+         "with CRI-O or with containerd 2.0 and newer. Most programs then use epoll."},
+    };
+    const struct catalogue_entry *entry = catalogue_find(code);
+
+    for (size_t i = 0; i < sizeof cures / sizeof cures[0]; i++) {
+        if (text_equal(code, cures[i].code))
+            return cures[i].cure;
+    }
+    return entry ? entry->cure : NULL;
+}
+
+/* Commands of the catalogue run on the machine with the snapshots. A user who reads an event is on
+ * another one, and asks an agent of `namespace`. That and `id` may be NULL. */
+static char *adapt_commands_to_cluster(const char *cure, const char *namespace, const char *id)
+{
+    static const char program[] = "snapshotctl ";
+    struct buffer text = BUFFER_INIT(CURE_MAXIMUM);
+
+    while (*cure) {
+        if (namespace && text_starts_with(cure, program) &&
+            is_about_snapshots(cure + strlen(program))) {
+            const char *command = cure + strlen(program);
+            int length = (int)strcspn(command, " `");
+
+            (void)buffer_printf(&text, "kubectl snapshot %.*s -n %s", length, command, namespace);
+            cure = command + length;
+        } else if (id && text_starts_with(cure, " ID`")) {
+            (void)buffer_printf(&text, " %s", id);
+            cure += strlen(" ID");
+        } else {
+            (void)buffer_append(&text, cure++, 1);
+        }
+    }
+    return text.data;
+}
+
+static char *error_text(const struct agent_settings *settings, const struct pod *pod,
+                        const char *id, const struct error *error)
+{
+    const char *general = find_cure(error->code);
+    bool has_store = pod && settings->of_chart && !settings->pod_mount;
+    CLEANUP(free_ptr) char *tag = text_format(" [%s]", error->code);
+    CLEANUP(free_ptr)
+    char *cure =
+        general ? adapt_commands_to_cluster(general, has_store ? pod->namespace : NULL, id) : NULL;
+
+    return text_format("%s%s%s%s", error->message, text_ends_with(error->message, tag) ? "" : tag,
+                       cure ? " " : "", cure ? cure : "");
+}
+
+static char *success_text(enum request_kind kind, const json_t *result)
+{
+    const char *snapshot = kube_text(result, "snapshot");
+    double seconds = json_number_value(json_object_get(result, "seconds"));
+    double frozen = json_number_value(json_object_get(result, "frozen_seconds"));
+    CLEANUP(free_ptr) char *size = text_bytes((uint64_t)kube_number(result, "bytes"));
+
+    if (kind == REQUEST_RESTORE && !snapshot)
+        return text_copy("The container was restored already");
+    snapshot = snapshot ? snapshot : "";
+    if (kube_text(result, "differences"))
+        return text_format("Nothing was saved, because snapshot %s exists already, and it does not "
+                           "fit this container: %s. Use another id or version",
+                           snapshot, kube_text(result, "differences"));
+    if (json_is_true(json_object_get(result, "already")))
+        return text_format("Nothing was saved, because snapshot %s exists already. If the program "
+                           "has changed since, use another id or version",
+                           snapshot);
+    if (kind == REQUEST_RESTORE)
+        return text_format("Restored from snapshot %s in %.2f s", snapshot, seconds);
+    return text_format("Snapshot %s is complete: %s in %.2f s, %.2f s of them frozen", snapshot,
+                       size, seconds, frozen);
+}
+
+char *pod_events_result_text(const struct agent_settings *settings, const struct pod *pod,
+                             enum request_kind kind, const json_t *result)
+{
+    struct error error = ERROR_INIT;
+    char *text;
+
+    if (!result)
+        return text_copy(kind == REQUEST_CAPTURE ? "The container is being saved"
+                                                 : "The container is being restored");
+    if (json_is_true(json_object_get(result, "ok")))
+        return success_text(kind, result);
+    (void)error_from_json(result, &error);
+    text = error_text(settings, pod, kube_text(result, "id"), &error);
+    error_done(&error);
+    return text;
+}
+
+static char *prefetch_text(const struct agent_settings *settings, const struct pod *pod,
+                           const json_t *result)
+{
+    CLEANUP(free_ptr) char *size = text_bytes((uint64_t)kube_number(result, "bytes"));
+    const char *pin = json_string_value(json_object_get(result, "pin"));
+    struct error error = ERROR_INIT;
+    char *text;
+
+    if (json_is_true(json_object_get(result, "ok")))
+        return text_format(
+            "Snapshot %s is in memory: %s read in %.2f s%s%s", kube_text(result, "snapshot"), size,
+            json_number_value(json_object_get(result, "seconds")), pin ? ", " : "", pin ? pin : "");
+    (void)error_from_json(result, &error);
+    text = error_text(settings, pod, kube_text(result, "id"), &error);
+    error_done(&error);
+    return text;
+}
+
+static void record_event(struct kube_recorder *recorder, const struct pod *pod,
+                         enum kube_event_type type, const char *reason, const char *message)
+{
+    struct kube_involved involved;
+
+    if (!pod || !recorder)
+        return;
+    involved = (struct kube_involved){.api_version = "v1",
+                                      .kind = "Pod",
+                                      .namespace = pod->namespace,
+                                      .name = pod->name,
+                                      .uid = pod->uid};
+    kube_event(recorder, &involved, type, reason, "%s", message);
+}
+
+void pod_events_record_invalid(struct kube_recorder *recorder,
+                               const struct agent_settings *settings, const struct pod *pod,
+                               const struct error *error)
+{
+    CLEANUP(free_ptr) char *message = error_text(settings, pod, NULL, error);
+
+    record_event(recorder, pod, KUBE_EVENT_WARNING, "SnapshotRequestInvalid", message);
+}
+
+/* A pod with an id and a control volume is restored, unless it has the label of a source. If that
+ * label is missing by mistake, the user has to find out why the program was not saved. */
+static const char *reason_to_restore(const struct pod *pod)
+{
+    return pod_label(pod, LABEL_ID_SNAPSHOT) && !pod_label(pod, LABEL_TARGET_SNAPSHOT)
+               ? ", because its pod has the label " LABEL_ID_SNAPSHOT
+                 ", but not " LABEL_SOURCE_SNAPSHOT
+               : "";
+}
+
+void pod_events_record_start(struct kube_recorder *recorder, const struct pod *pod,
+                             const struct pod_request *request)
+{
+    bool capture = request->kind == REQUEST_CAPTURE;
+    CLEANUP(free_ptr)
+    char *message =
+        text_format("%s snapshot '%s'%s",
+                    capture ? "Container is being saved as" : "Container is being restored from",
+                    request->id, capture ? "" : reason_to_restore(pod));
+
+    record_event(recorder, pod, KUBE_EVENT_NORMAL,
+                 capture ? "CheckpointStarted" : "RestoreRequested", message);
+}
+
+/* For problems that did not fail an operation. */
+static void record_warning(struct kube_recorder *recorder, const struct pod *pod,
+                           enum request_kind kind, const char *message)
+{
+    record_event(recorder, pod, KUBE_EVENT_WARNING,
+                 kind == REQUEST_CAPTURE ? "CheckpointWarning" : "RestoreWarning", message);
+}
+
+void pod_events_record_delay(struct kube_recorder *recorder, const struct agent_settings *settings,
+                             const struct pod *pod, enum request_kind kind, const json_t *result)
+{
+    CLEANUP(free_ptr) char *reason = pod_events_result_text(settings, pod, kind, result);
+    CLEANUP(free_ptr)
+    char *message = text_format("The container can't be %s yet: %s",
+                                kind == REQUEST_CAPTURE ? "saved" : "restored", reason);
+
+    record_warning(recorder, pod, kind, message);
+}
+
+void pod_events_record_end(struct kube_recorder *recorder, const struct agent_settings *settings,
+                           const struct pod *pod, enum request_kind kind, const json_t *result)
+{
+    static const char *const reasons[2][2] = {{"CheckpointFailed", "CheckpointSucceeded"},
+                                              {"RestoreFailed", "RestoreSucceeded"}};
+    bool ok = json_is_true(json_object_get(result, "ok"));
+    CLEANUP(free_ptr) char *message = pod_events_result_text(settings, pod, kind, result);
+    const json_t *note;
+    size_t i;
+
+    record_event(recorder, pod, ok ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING, reasons[kind][ok],
+                 message);
+    json_array_foreach(json_object_get(result, "notes"), i, note)
+        record_warning(recorder, pod, kind, json_string_value(note));
+}
+
+void pod_events_record_prefetch(struct kube_recorder *recorder,
+                                const struct agent_settings *settings, const struct pod *pod,
+                                const json_t *result)
+{
+    bool ok = json_is_true(json_object_get(result, "ok"));
+    CLEANUP(free_ptr) char *message = prefetch_text(settings, pod, result);
+
+    record_event(recorder, pod, ok ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING,
+                 ok ? "SnapshotInMemory" : "SnapshotNotInMemory", message);
+}

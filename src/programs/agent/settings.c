@@ -1,0 +1,390 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/agent/settings.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "data/store/store.h"
+#include "host/files/rootfs.h"
+#include "kube/client/config.h"
+#include "kube/client/settings-file.h"
+
+#define NAMESPACES_DIRECTORY ".namespaces"
+
+#define AT(member) offsetof(struct agent_settings, member)
+
+static const char *const sources[] = {"watcher", "http", NULL};
+static const char *const modes[] = {"agentMount", "podMount", NULL};
+static const char *const storages[] = {"pvc", NULL};
+
+/* Keys with SETTING_OTHER are accepted and ignored: they configure CRIU or a component that this
+ * agent replaces (docs/agent-configuration.md). */
+static const struct setting_key keys[] = {
+    {"storage.type", SETTING_WORD, 0, storages},
+    {"storage.basePath", SETTING_TEXT, AT(base_path), NULL}, /* resolve_base_path() checks it */
+    {"storage.accessMode", SETTING_WORD, AT(pod_mount), modes},
+    {"agent.checkpointDir", SETTING_TEXT, AT(base_path), NULL},
+    {"agent.signalSource", SETTING_WORD, AT(http_source), sources},
+    {"agent.listenAddr", SETTING_TEXT, AT(listen_address), NULL},
+    {"agent.containerdSocket", SETTING_PATH, AT(runtime_endpoint), NULL},
+    {"agent.runtimeSocket", SETTING_PATH, AT(runtime_endpoint), NULL},
+    {"agent.stateDir", SETTING_PATH, AT(state_directory), NULL},
+    {"agent.maxConcurrentCheckpoints", SETTING_COUNT, AT(captures_at_once), NULL},
+    {"agent.maxConcurrentRestores", SETTING_COUNT, AT(restores_at_once), NULL},
+    {"agent.hostProc", SETTING_OTHER, 0, NULL},
+    {"agent.socketPath", SETTING_OTHER, 0, NULL},
+    {"agent.enableWatcher", SETTING_OTHER, 0, NULL},
+    {"agent.nodeName", SETTING_TEXT, AT(node), NULL},
+    {"agent.restrictedNamespace", SETTING_TEXT, AT(restricted_namespace), NULL},
+    {"protocols.standalone", SETTING_FLAG, AT(protocols[PROTOCOL_STANDALONE]), NULL},
+    {"protocols.chrek", SETTING_FLAG, AT(protocols[PROTOCOL_CHREK]), NULL},
+    {"protocols.signals", SETTING_FLAG, AT(protocols[PROTOCOL_SIGNALS]), NULL},
+    {"protocols.control", SETTING_FLAG, AT(protocols[PROTOCOL_CONTROL]), NULL},
+    {"overlay.exclusions", SETTING_LIST, AT(exclusions), NULL},
+    {"overlay.systemDirs", SETTING_OTHER, 0, NULL},
+    {"overlay.cacheDirs", SETTING_OTHER, 0, NULL},
+    {"overlay.additionalExclusions", SETTING_LIST, AT(overlay_exclusions), NULL},
+    {"checkpoint.attempts", SETTING_COUNT, AT(capture_attempts), NULL},
+    {"checkpoint.compression", SETTING_ENUM, AT(compression), compression_names},
+    {"checkpoint.timeoutSeconds", SETTING_SECONDS, AT(checkpoint_timeout_sec), NULL},
+    {"checkpoint.keepVersions", SETTING_COUNT, AT(keep_versions), NULL},
+    {"checkpoint.killFailed", SETTING_FLAG, AT(kill_failed), NULL},
+    {"checkpoint.rehearse", SETTING_FLAG, AT(rehearse), NULL},
+    {"checkpoint.trustContainers", SETTING_FLAG, AT(trust_containers), NULL},
+    {"checkpoint.criu.timeout", SETTING_SECONDS, AT(checkpoint_timeout_sec), NULL},
+    {"checkpoint.skipMountPrefixes", SETTING_OTHER, 0, NULL},
+    {"checkpoint.rootfsExclusions.systemDirs", SETTING_OTHER, 0, NULL},
+    {"checkpoint.rootfsExclusions.cacheDirs", SETTING_OTHER, 0, NULL},
+    {"checkpoint.rootfsExclusions.additionalExclusions", SETTING_LIST, AT(more_exclusions), NULL},
+    {"restore.attempts", SETTING_COUNT, AT(restore_attempts), NULL},
+    {"restore.restoreTimeoutSeconds", SETTING_SECONDS, AT(restore_timeout_sec), NULL},
+    {"restore.containerWaitSeconds", SETTING_SECONDS, AT(container_wait_sec), NULL},
+    {"restore.prefetchMemoryPercent", SETTING_PERCENT, AT(prefetch_percent), NULL},
+    {"restore.prefetchPinSeconds", SETTING_SECONDS, AT(prefetch_pin_sec), NULL},
+    {"restore.skipCompatCheck", SETTING_FLAG, AT(any_image), NULL},
+    {"restore.anyFiles", SETTING_FLAG, AT(any_files), NULL},
+    {"restore.appendOutput", SETTING_FLAG, AT(append_output), NULL},
+    {"restore.nsRestorePath", SETTING_OTHER, 0, NULL},
+    {"restore.restoreReadyTimeoutSeconds", SETTING_OTHER, 0, NULL},
+    {"criu.ghostLimit", SETTING_BYTES, AT(ghost_limit), NULL},
+    {"criu.untestedPath", SETTING_TEXT, AT(untested_criu), NULL},
+    {"criu.binaryPath", SETTING_OTHER, 0, NULL},
+    {"criu.logLevel", SETTING_OTHER, 0, NULL},
+    {"criu.workDir", SETTING_OTHER, 0, NULL},
+    {"criu.leaveRunning", SETTING_OTHER, 0, NULL},
+    {"criu.shellJob", SETTING_OTHER, 0, NULL},
+    {"criu.tcpClose", SETTING_OTHER, 0, NULL}, /* with the next one: read_tcp */
+    {"criu.tcpEstablished", SETTING_OTHER, 0, NULL},
+    {"criu.fileLocks", SETTING_OTHER, 0, NULL},
+    {"criu.orphanPtsMaster", SETTING_OTHER, 0, NULL},
+    {"criu.extUnixSk", SETTING_OTHER, 0, NULL},
+    {"criu.linkRemap", SETTING_OTHER, 0, NULL},
+    {"criu.extMasters", SETTING_OTHER, 0, NULL},
+    {"criu.manageCgroupsMode", SETTING_OTHER, 0, NULL},
+    {"criu.imageIoMode", SETTING_OTHER, 0, NULL},
+    {"criu.rstSibling", SETTING_OTHER, 0, NULL},
+    {"criu.evasiveDevices", SETTING_OTHER, 0, NULL},
+    {"criu.forceIrmap", SETTING_OTHER, 0, NULL},
+    {"criu.mntnsCompatMode", SETTING_OTHER, 0, NULL},
+    {"criu.autoDedup", SETTING_OTHER, 0, NULL},
+    {"criu.lazyPages", SETTING_OTHER, 0, NULL},
+    {"criu.libDir", SETTING_OTHER, 0, NULL},
+    {"criu.allowUprobes", SETTING_OTHER, 0, NULL},
+    {"criu.skipInFlight", SETTING_FLAG, AT(skip_in_flight), NULL},
+};
+
+/* In ChReK's file the section `criu` is a part of `checkpoint`. */
+static const char *canonical_path(const char *path)
+{
+    return text_starts_with(path, "checkpoint.criu.") &&
+                   !text_equal(path, "checkpoint.criu.timeout")
+               ? path + strlen("checkpoint.")
+               : path;
+}
+
+static const struct setting_table table = {
+    .code = "agent-config",
+    .keys = keys,
+    .count = sizeof keys / sizeof keys[0],
+    .canonical = canonical_path,
+};
+
+static int refuse_setting(struct error *error, const char *path, const char *what)
+{
+    return setting_refuse(&table, path, what, error);
+}
+
+static size_t length_of(char **list)
+{
+    size_t length = 0;
+
+    while (list && list[length])
+        length++;
+    return length;
+}
+
+/* Appends `more`, and frees it. */
+static void append_list(char ***list, char **more)
+{
+    size_t had = length_of(*list), count = length_of(more);
+    char **all = allocate((had + count + 1) * sizeof *all);
+
+    for (size_t i = 0; i < had + count; i++)
+        all[i] = i < had ? (*list)[i] : more[i - had];
+    free(*list);
+    free(more);
+    *list = all;
+}
+
+/* The settings of ChReK and Dynamo Snapshot have two flags for this choice. In ChReK's file, the
+ * section `criu` is a part of `checkpoint`. */
+static int read_tcp(struct agent_settings *settings, const json_t *tree, struct error *error)
+{
+    const json_t *nested = json_object_get(json_object_get(tree, "checkpoint"), "criu");
+    const json_t *criu = nested ? nested : json_object_get(tree, "criu");
+    const char *close_text = json_string_value(json_object_get(criu, "tcpClose"));
+    const char *keep_text = json_string_value(json_object_get(criu, "tcpEstablished"));
+    bool closes = false, keeps = !close_text || strcasecmp(close_text, "true") != 0;
+
+    if ((close_text && setting_parse_flag(close_text, &closes) < 0) ||
+        (keep_text && setting_parse_flag(keep_text, &keeps) < 0))
+        return refuse_setting(error, "criu.tcpClose",
+                              "this and criu.tcpEstablished must be true or false");
+    if (closes && keeps)
+        return refuse_setting(error, "criu.tcpClose",
+                              "only one of this and criu.tcpEstablished may be true");
+    settings->tcp = keeps ? TCP_KEEP : closes ? TCP_CLOSE : TCP_REFUSE;
+    return 0;
+}
+
+/* Two keys set the same directory. */
+static int check_twice(const json_t *tree, struct error *error)
+{
+    const char *theirs =
+        json_string_value(json_object_get(json_object_get(tree, "agent"), "checkpointDir"));
+    const char *ours =
+        json_string_value(json_object_get(json_object_get(tree, "storage"), "basePath"));
+
+    if (!theirs || !ours || text_equal(theirs, ours))
+        return 0;
+    /* With two values, one would be ignored without a warning. */
+    return refuse_setting(error, "storage.basePath",
+                          "agent.checkpointDir sets the same directory, and has another value");
+}
+
+static int read_settings_file(struct agent_settings *settings, const char *path,
+                              struct error *error)
+{
+    json_t *tree = NULL;
+    int r = settings_file_read(path, &table, settings, &tree, error);
+
+    if (r == 0 && tree) {
+        r = read_tcp(settings, tree, error);
+        if (r == 0)
+            r = check_twice(tree, error);
+        r = error_wrap(error, r, "'%s'", path);
+    }
+    append_list(&settings->exclusions, STEAL_PTR(settings->more_exclusions));
+    append_list(&settings->exclusions, STEAL_PTR(settings->overlay_exclusions));
+    json_decref(tree);
+    return r;
+}
+
+static char **default_exclusions(void)
+{
+    static const char *const list[] = {"/proc",         "/sys", "/dev", "*/.cache/huggingface",
+                                       "*/__pycache__", "*.pyc"};
+    size_t count = sizeof list / sizeof list[0];
+    char **copy = allocate((count + 1) * sizeof *copy);
+
+    for (size_t i = 0; i < count; i++)
+        copy[i] = text_copy(list[i]);
+    return copy;
+}
+
+static struct agent_settings default_settings(void)
+{
+    const char *node = getenv("NODE_NAME");
+    const char *namespace = getenv("RESTRICTED_NAMESPACE");
+    const char *socket = getenv("RUNTIME_SOCKET");
+
+    return (struct agent_settings){
+        .node = node && *node ? text_copy(node) : NULL,
+        .restricted_namespace = namespace && *namespace ? text_copy(namespace) : NULL,
+        .runtime_endpoint = socket && *socket ? text_copy(socket) : NULL,
+        .of_chart = getenv("DAEMONSET_NAME") != NULL,
+        .base_path = text_copy(STORAGE_DIRECTORY),
+        .state_directory = text_copy("/run/stasis/agent"),
+        .listen_address = text_copy(":8080"),
+        .protocols = {true, true, true, true},
+        .exclusions = default_exclusions(),
+        .tcp = TCP_KEEP,
+        .ghost_limit = (uint64_t)512 << 20,
+        .restore_timeout_sec = 7200,
+        .container_wait_sec = 30,
+        .capture_attempts = 3,
+        .restore_attempts = 1,
+        .prefetch_percent = 50,
+        .captures_at_once = 4,
+        .restores_at_once = 8,
+        .kill_failed = true,
+        .keep_versions = 1,
+    };
+}
+
+static const char *choose_file(const char *path)
+{
+    if (path)
+        return path;
+    if (access(AGENT_CONFIG_DEFAULT, F_OK) == 0)
+        return AGENT_CONFIG_DEFAULT;
+    return access(AGENT_CONFIG_CHREK, F_OK) == 0 ? AGENT_CONFIG_CHREK : NULL;
+}
+
+/* [ADDRESS]:PORT */
+static bool is_address(const char *text)
+{
+    const char *colon = strrchr(text, ':');
+    int port;
+
+    return colon && text_to_int(colon + 1, &port) == 0 && port > 0 && port <= 65535;
+}
+
+static bool is_node_name(const char *name)
+{
+    size_t length = strlen(name);
+
+    return length > 0 && length <= 253 && name[0] != '.' &&
+           strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-") == length;
+}
+
+/* Accepts what `snapshotctl --store` accepts, except relative paths: the agent has no working
+ * directory that a user would know. A directory becomes a path, which containers can mount. */
+static int resolve_base_path(struct agent_settings *settings, struct error *error)
+{
+    const char *url = settings->base_path;
+    CLEANUP(free_store) struct store *store = NULL;
+    int r;
+
+    if (!url || (url[0] != '/' && !strstr(url, "://")))
+        return refuse_setting(error, "storage.basePath",
+                              "it must be an absolute path, or a URL file:///PATH");
+    r = store_open(url, NULL, &store, error);
+    if (r < 0)
+        return error_wrap(error, r, "storage.basePath");
+    if (url[0] != '/' && store_directory(store)) {
+        free(settings->base_path);
+        settings->base_path = text_copy(store_name(store));
+    }
+    return 0;
+}
+
+static int check_settings(const struct agent_settings *settings, struct error *error)
+{
+    if (!settings->node)
+        return error_set(error, "agent-config", 0,
+                         "The name of this node is not known: set NODE_NAME");
+    if (!is_node_name(settings->node))
+        return refuse_setting(error, "agent.nodeName (or NODE_NAME)",
+                              "this is not a valid node name");
+    if (settings->listen_address && !is_address(settings->listen_address))
+        return refuse_setting(error, "agent.listenAddr", "it has to be [ADDRESS]:PORT");
+    if (!settings->state_directory)
+        return refuse_setting(error, "agent.stateDir", "it must be the path of a directory");
+    if (settings->http_source && !settings->listen_address)
+        return refuse_setting(error, "agent.listenAddr", "signalSource http needs one");
+    return 0;
+}
+
+static char *find_home(const struct agent_settings *settings)
+{
+    const char *own = getenv("POD_NAMESPACE");
+    struct kube_config *account = NULL;
+    char *home = NULL;
+
+    if (settings->restricted_namespace)
+        return text_copy(settings->restricted_namespace);
+    if (own && *own)
+        return text_copy(own);
+    if (kube_config_in_cluster(NULL, &account, NULL) == 0)
+        home = text_copy(account->namespace);
+    kube_config_free(account);
+    return home;
+}
+
+/*
+ * Pods choose the ids, so two namespaces may choose the same one. In a common directory, a pod
+ * could restore, replace or expire the snapshots of another namespace. So each namespace has a
+ * directory of its own, with a name that no id can have. Only the namespace of the agent uses the
+ * base directory, where ChReK and Dynamo Snapshot document their snapshots. A client of the HTTP
+ * API may use containers of all namespaces, and chooses the ids itself.
+ */
+char *agent_settings_store(const struct agent_settings *settings, const char *namespace)
+{
+    if (!namespace || settings->http_source || text_equal(namespace, settings->home_namespace))
+        return text_copy(settings->base_path);
+    return text_format("%s/" NAMESPACES_DIRECTORY "/%s", settings->base_path, namespace);
+}
+
+int agent_settings_prepare_store(const struct agent_settings *settings, struct error *error)
+{
+    CLEANUP(close_fd) int directory = -1;
+    int r;
+
+    if (settings->pod_mount || settings->base_path[0] != '/') /* the URL of a remote store */
+        return 0;
+    r = directory_create_all(settings->base_path, 0700);
+    if (r == 0) {
+        directory = open(settings->base_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        r = directory < 0 ? -errno : 0;
+    }
+    return r < 0 ? error_set(error, "agent-config", r,
+                             "storage.basePath: Can't use '%s' as the store", settings->base_path)
+                 : 0;
+}
+
+int agent_settings_read(const char *path, struct agent_settings *ret_settings, struct error *error)
+{
+    struct agent_settings settings = default_settings();
+    const char *file = choose_file(path);
+    int r = file ? read_settings_file(&settings, file, error) : 0;
+
+    if (r == 0) {
+        r = check_settings(&settings, error);
+        if (r == 0)
+            r = resolve_base_path(&settings, error);
+    } else
+        file = NULL; /* the error has its name already */
+    if (r < 0) {
+        agent_settings_done(&settings);
+        return file ? error_wrap(error, r, "'%s'", file) : r;
+    }
+    settings.home_namespace = find_home(&settings);
+    *ret_settings = settings;
+    return 0;
+}
+
+void agent_settings_done(struct agent_settings *settings)
+{
+    free(settings->node);
+    free(settings->restricted_namespace);
+    free(settings->home_namespace);
+    free(settings->base_path);
+    free(settings->state_directory);
+    free(settings->runtime_endpoint);
+    free(settings->listen_address);
+    free(settings->untested_criu);
+    setting_list_free(settings->exclusions);
+    setting_list_free(settings->more_exclusions);
+    setting_list_free(settings->overlay_exclusions);
+    *settings = (struct agent_settings){0};
+}

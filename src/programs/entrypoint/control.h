@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The control directory ($SNAPSHOT_CONTROL_DIR), in which an agent reports the result of a restore.
+ * Other containers of the pod can write there as well. So only regular files are read: a FIFO, for
+ * example, would block this process forever. */
+#pragma once
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "programs/entrypoint/stale.h"
+
+struct control {
+    const char *directory; /* NULL: not set */
+    /* "restore-complete" and "restore-failed" from before the start of this container */
+    struct stale complete, failed;
+};
+
+/* Also removes what an earlier container has left about its progress and its cold start. */
+struct control control_open(void);
+
+/* Whether an agent works for this container now. */
+bool control_agent_is_working(const struct control *control);
+
+/* Whether a restore has changed files of this container, and was neither completed nor undone. */
+bool control_has_leftovers(const struct control *control);
+
+/* Leaves the reason of a cold start for an agent that comes later. */
+void control_record_cold_start(const struct control *control, const char *reason);
+
+/* Lets all later containers of the pod start cold at once. */
+void control_give_up(const struct control *control, const char *reason);
+
+/* Records whether the restored program has crashed soon after its restore. Returns whether it did
+ * so in the previous container, too. */
+bool control_record_crash(const struct control *control, bool crashed);
+
+/* Returns the reason in the file "restore-failed" as one line, or NULL if there is no new one. The
+ * default directory is /snapshot-control. The caller frees the text. */
+char *control_failure(const struct control *control);
+
+/* Returns the N of the line "pid=N" in the file "restore-complete", or 0. */
+pid_t control_restored(const struct control *control);
+pid_t control_parse_pid(const char *text);

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/operator/graph-restore.h"
+
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "kube/pods/shape.h"
+
+enum { DEFAULT_PERIOD_SEC = 10 }; /* of a probe in Kubernetes */
+
+static json_t *container_named(const json_t *template, const char *name)
+{
+    return kube_find(kube_get(template, "spec", "containers"), "name", name);
+}
+
+/* ChReK's guide looks for these variables in a restored worker. The agent reads the labels. */
+static void add_checkpoint_variables(json_t *container, const struct pod_shape *shape)
+{
+    component_add_variable(container, VARIABLE_HASH, shape->id);
+    component_add_variable(container, VARIABLE_STORAGE, "pvc");
+    if (shape->claim)
+        component_add_variable(container, VARIABLE_PATH, shape->base_path);
+}
+
+/* After a failed restore, the container has as long for its start as a cold one. Its startup probe
+ * runs each second. */
+static void keep_startup_time(json_t *container, const json_t *cold)
+{
+    int64_t period = kube_number(cold, "startupProbe", "periodSeconds");
+    int64_t failures = kube_number(cold, "startupProbe", "failureThreshold"), seconds;
+
+    if (__builtin_mul_overflow(period ? period : DEFAULT_PERIOD_SEC, failures, &seconds) ||
+        seconds > INT32_MAX)
+        seconds = INT32_MAX;
+    if (seconds > kube_number(container, "startupProbe", "failureThreshold"))
+        (void)json_object_set_new(json_object_get(container, "startupProbe"), "failureThreshold",
+                                  json_integer(seconds));
+}
+
+static int add_restore(json_t *template, const struct generation *generation,
+                       const struct operator_settings *settings,
+                       const struct component_checkpoint *checkpoint, struct error *error)
+{
+    const char *const containers[] = {generation->component.container, NULL};
+    struct pod_shape shape =
+        operator_pod_shape(settings, checkpoint->id, checkpoint->version, containers);
+    json_t *container;
+    int r;
+
+    /* Only an agent installs this profile, and the pod has to start on a node without one. */
+    if (shape.agent_image && text_equal(shape.seccomp_profile, OPERATOR_SECCOMP_DEFAULT))
+        shape.seccomp_profile = NULL;
+    r = pod_shape_target(template, &shape,
+                         shape.agent_image ? POD_START_INJECT : POD_START_ENTRYPOINT, error);
+    if (r < 0)
+        return r;
+    container = container_named(template, containers[0]);
+    add_checkpoint_variables(container, &shape);
+    keep_startup_time(container, container_named(generation->template, containers[0]));
+    /* Only with checkpointRef has the user chosen a checkpoint of another template. */
+    if (!generation->component.reference && !kube_annotation(template, ANNOTATION_TEMPLATE_CHECK))
+        (void)json_object_set_new(kube_get(template, "metadata", "annotations"),
+                                  ANNOTATION_TEMPLATE_CHECK, json_string("refuse"));
+    return 0;
+}
+
+json_t *generation_pod_template(const struct generation *generation,
+                                const struct operator_settings *settings,
+                                struct component_checkpoint *checkpoint)
+{
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    json_t *template = json_deep_copy(generation->template);
+
+    /* The selector of a ReplicaSet contains this label, so that it selects only the pods of its
+     * own generation. */
+    (void)json_object_set_new(kube_get(template, "metadata", "labels"), LABEL_WORKER_HASH,
+                              json_string(generation->hash));
+    if (checkpoint->ready && add_restore(template, generation, settings, checkpoint, &error) < 0) {
+        checkpoint->ready = false;
+        checkpoint->hopeless = true;
+        checkpoint->reason = text_copy(error.message);
+    }
+    return template;
+}

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/operator/pages.h"
+
+#include <fcntl.h>
+#include <microhttpd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "base/http/listener.h"
+
+enum { PAGE_MAXIMUM = 65536, SILENCE_USEC = 900 * 1000000 };
+
+struct pages {
+    struct pages_options options;
+    struct http_listener *server;
+};
+
+struct page_request {
+    const struct pages *pages;
+    struct MHD_Connection *connection;
+    char *path;
+    bool get;
+};
+
+static void *begin_page(struct MHD_Connection *connection, const char *method, const char *path,
+                        void *context)
+{
+    struct page_request *request = allocate(sizeof *request);
+
+    *request = (struct page_request){.pages = context,
+                                     .connection = connection,
+                                     .path = text_copy(path),
+                                     .get = text_equal(method, MHD_HTTP_METHOD_GET)};
+    return request;
+}
+
+static void ignore_body(void *request, const char *data, size_t length)
+{
+    (void)request;
+    (void)data;
+    (void)length;
+}
+
+static void end_page(void *context)
+{
+    struct page_request *request = context;
+
+    free(request->path);
+    free(request);
+}
+
+static void print_metric(struct buffer *page, const char *name, const char *type, const char *help)
+{
+    (void)buffer_printf(page, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+}
+
+static uint64_t resident_bytes(void)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+    const char *second;
+
+    if (file_read(AT_FDCWD, "/proc/self/statm", 256, &text, NULL) < 0)
+        return 0;
+    second = strchr(text, ' ');
+    return second ? strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+}
+
+static char *metrics_page(const struct pages *pages)
+{
+    static const char *const phases[] = {"Pending", "Creating", "Ready", "Failed"};
+    const struct checkpoints *checkpoints = pages->options.checkpoints;
+    const struct kube_controller *controller = planner_controller(checkpoints_planner(checkpoints));
+    struct buffer page = BUFFER_INIT(PAGE_MAXIMUM);
+
+    print_metric(&page, "stasis_operator_checkpoints", "gauge", "DynamoCheckpoints, by phase.");
+    for (size_t i = 0; i < sizeof phases / sizeof phases[0]; i++)
+        (void)buffer_printf(&page, "stasis_operator_checkpoints{phase=\"%s\"} %zu\n", phases[i],
+                            checkpoints_count(checkpoints, phases[i]));
+    print_metric(&page, "stasis_operator_leading", "gauge",
+                 "Whether this operator is the one that works (1) or stands by (0).");
+    (void)buffer_printf(&page, "stasis_operator_leading %d\n",
+                        kube_controller_is_leading(controller));
+    print_metric(&page, "stasis_operator_troubles_total", "counter",
+                 "Failures that were tried again, most of them of the API server.");
+    (void)buffer_printf(&page, "stasis_operator_troubles_total %llu\n",
+                        (unsigned long long)*pages->options.troubles);
+    print_metric(&page, "stasis_operator_info", "gauge", "The version that runs.");
+    (void)buffer_printf(&page, "stasis_operator_info{version=\"%s\"} 1\n", STASIS_VERSION);
+    print_metric(&page, "process_resident_memory_bytes", "gauge", "Resident memory.");
+    (void)buffer_printf(&page, "process_resident_memory_bytes %llu\n",
+                        (unsigned long long)resident_bytes());
+    return page.data;
+}
+
+/* Ready means that the caches are complete and the API server has answered recently. Inactive
+ * instances are ready, too. */
+static bool is_ready(const struct pages *pages)
+{
+    const struct kube_controller *controller =
+        planner_controller(checkpoints_planner(pages->options.checkpoints));
+
+    return kube_controller_is_synced(controller) &&
+           loop_now(pages->options.loop) < kube_controller_last_answer(controller) + SILENCE_USEC;
+}
+
+static int answer_text(struct page_request *request, unsigned status, const char *text)
+{
+    return http_answer(request->connection, status, "text/plain; charset=utf-8", text_copy(text));
+}
+
+static int answer_page(void *context)
+{
+    struct page_request *request = context;
+    const char *path = request->path;
+
+    if (!request->get)
+        return answer_text(request, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed\n");
+    if (text_equal(path, "/healthz"))
+        return answer_text(request, MHD_HTTP_OK, "ok\n");
+    if (text_equal(path, "/readyz"))
+        return is_ready(request->pages)
+                   ? answer_text(request, MHD_HTTP_OK, "ok\n")
+                   : answer_text(request, MHD_HTTP_SERVICE_UNAVAILABLE, "not connected yet\n");
+    if (text_equal(path, "/metrics"))
+        return http_answer(request->connection, MHD_HTTP_OK,
+                           "text/plain; version=0.0.4; charset=utf-8",
+                           metrics_page(request->pages));
+    return answer_text(request, MHD_HTTP_NOT_FOUND, "not found\n");
+}
+
+int pages_new(const struct pages_options *options, struct pages **ret, struct error *error)
+{
+    static const struct http_handler handler = {begin_page, ignore_body, answer_page, end_page};
+    struct pages *pages = allocate(sizeof *pages);
+    const struct http_listener_options server = {.loop = options->loop,
+                                                 .address = options->address,
+                                                 .error_code = "operator-listen",
+                                                 .handler = &handler,
+                                                 .context = pages};
+    int r;
+
+    pages->options = *options;
+    r = http_listener_new(&server, &pages->server, error);
+    if (r < 0) {
+        free(pages);
+        return r;
+    }
+    *ret = pages;
+    return 0;
+}
+
+void pages_free(struct pages *pages)
+{
+    if (!pages)
+        return;
+    http_listener_free(pages->server);
+    free(pages);
+}

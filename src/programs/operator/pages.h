@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The operator's HTTP pages: /healthz, /readyz and /metrics. */
+#pragma once
+
+#include <stdint.h>
+
+#include "base/basic/error.h"
+#include "base/loop/loop.h"
+#include "programs/operator/checkpoints.h"
+
+struct pages;
+
+struct pages_options {
+    struct loop *loop;
+    const char *address; /* "[HOST]:PORT" */
+    const struct checkpoints *checkpoints;
+    const uint64_t *troubles; /* the number of failures after which the operator tried again */
+};
+
+/* "operator-listen" */
+int pages_new(const struct pages_options *options, struct pages **ret, struct error *error);
+void pages_free(struct pages *pages); /* accepts NULL */

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/operator/settings.h"
+
+#include <errno.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "kube/client/settings-file.h"
+
+#define AT(member) offsetof(struct operator_settings, member)
+
+static const char *const storages[] = {"pvc", NULL};
+
+static const struct setting_key keys[] = {
+    {"namespace", SETTING_TEXT, AT(namespace), NULL},
+    {"listenAddr", SETTING_TEXT, AT(listen_address), NULL},
+    {"graphs.enabled", SETTING_FLAG, AT(graphs), NULL},
+    {"podSnapshots.enabled", SETTING_FLAG, AT(snapshots), NULL},
+    {"openshift.enabled", SETTING_FLAG, AT(openshift), NULL},
+    {"checkpoint.enabled", SETTING_FLAG, AT(enabled), NULL},
+    {"checkpoint.shareByIdentity", SETTING_FLAG, AT(share_by_identity), NULL},
+    {"checkpoint.seccomp.disabled", SETTING_FLAG, AT(no_seccomp), NULL},
+    {"checkpoint.seccomp.profile", SETTING_TEXT, AT(seccomp_profile), NULL},
+    {"checkpoint.agentImage", SETTING_TEXT, AT(agent_image), NULL},
+    {"checkpoint.gpuLibraryImage", SETTING_TEXT, AT(gpu_library_image), NULL},
+    {"checkpoint.readyForCheckpointFilePath", SETTING_OTHER, 0, NULL},
+    {"checkpoint.cleanupImage", SETTING_TEXT, AT(cleanup_image), NULL},
+    {"checkpoint.cleanupPvcName", SETTING_TEXT, AT(cleanup_claim), NULL},
+    {"checkpoint.cleanupPod", SETTING_TEXT, AT(cleanup_pod), NULL},
+    {"checkpoint.storage.type", SETTING_WORD, 0, storages},
+    {"checkpoint.storage.signalHostPath", SETTING_OTHER, 0, NULL},
+    {"checkpoint.storage.pvc.pvcName", SETTING_TEXT, AT(claim), NULL},
+    {"checkpoint.storage.pvc.basePath", SETTING_PATH, AT(base_path), NULL},
+    {"checkpoint.storage.pvc.create", SETTING_FLAG, AT(create_claim), NULL},
+    {"checkpoint.storage.pvc.size", SETTING_TEXT, AT(claim_size), NULL},
+    {"checkpoint.storage.pvc.storageClassName", SETTING_TEXT, AT(claim_class), NULL},
+    {"checkpoint.storage.pvc.accessMode", SETTING_TEXT, AT(claim_mode), NULL},
+    {"checkpoint.storage.s3.uri", SETTING_OTHER, 0, NULL},
+    {"checkpoint.storage.s3.credentialsSecretRef", SETTING_OTHER, 0, NULL},
+    {"checkpoint.storage.oci.uri", SETTING_OTHER, 0, NULL},
+    {"checkpoint.storage.oci.credentialsSecretRef", SETTING_OTHER, 0, NULL},
+};
+
+static const struct setting_table table = {
+    .code = "operator-config", .keys = keys, .count = sizeof keys / sizeof keys[0]};
+
+static int check_operator_settings(const struct operator_settings *settings, struct error *error)
+{
+    json_auto_t *pod = json_loads(settings->cleanup_pod ? settings->cleanup_pod : "{}", 0, NULL);
+
+    if (!json_is_object(pod))
+        return setting_refuse(&table, "checkpoint.cleanupPod", "it must be an object in JSON",
+                              error);
+    if (settings->create_claim && (!settings->claim || !settings->claim_size))
+        return setting_refuse(&table, "checkpoint.storage.pvc.create",
+                              "pvcName and size are required to create the claim", error);
+    if (!text_equal(settings->claim_mode, "ReadWriteMany") &&
+        !text_equal(settings->claim_mode, "ReadWriteOnce"))
+        return setting_refuse(&table, "checkpoint.storage.pvc.accessMode",
+                              "it must be ReadWriteMany or ReadWriteOnce", error);
+    return 0;
+}
+
+int operator_settings_read(const char *path, struct operator_settings *ret, struct error *error)
+{
+    struct operator_settings settings = {.seccomp_profile = text_copy(OPERATOR_SECCOMP_DEFAULT),
+                                         .listen_address = text_copy(":8081"),
+                                         .base_path = text_copy(STORAGE_DIRECTORY),
+                                         .claim_mode = text_copy("ReadWriteMany"),
+                                         .enabled = true,
+                                         .snapshots = true};
+    int r = 0;
+
+    if (path || access(OPERATOR_CONFIG_DEFAULT, F_OK) == 0)
+        r = settings_file_read(path ? path : OPERATOR_CONFIG_DEFAULT, &table, &settings, NULL,
+                               error);
+    if (r == 0)
+        r = check_operator_settings(&settings, error);
+    if (r < 0) {
+        operator_settings_done(&settings);
+        return r;
+    }
+    /* OpenShift's default constraints allow no profile of the node. */
+    if (settings.no_seccomp ||
+        (settings.openshift && text_equal(settings.seccomp_profile, OPERATOR_SECCOMP_DEFAULT))) {
+        free(settings.seccomp_profile);
+        settings.seccomp_profile = NULL;
+    }
+    *ret = settings;
+    return 0;
+}
+
+struct pod_shape operator_pod_shape(const struct operator_settings *settings, const char *id,
+                                    const char *version, const char *const *containers)
+{
+    return (struct pod_shape){.id = id,
+                              .version = version,
+                              .containers = containers,
+                              .seccomp_profile = settings->seccomp_profile,
+                              .gpu_library_image = settings->gpu_library_image,
+                              .agent_image = settings->agent_image,
+                              .assigns_users = settings->openshift,
+                              .claim = settings->claim,
+                              .base_path = settings->base_path};
+}
+
+void operator_settings_done(struct operator_settings *settings)
+{
+    free(settings->namespace);
+    free(settings->listen_address);
+    free(settings->seccomp_profile);
+    free(settings->agent_image);
+    free(settings->gpu_library_image);
+    free(settings->claim);
+    free(settings->base_path);
+    free(settings->claim_size);
+    free(settings->claim_class);
+    free(settings->claim_mode);
+    free(settings->cleanup_image);
+    free(settings->cleanup_claim);
+    free(settings->cleanup_pod);
+    *settings = (struct operator_settings){0};
+}

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/snapshotctl/cluster/cluster.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
+#include "kube/client/config.h"
+#include "kube/client/object.h"
+#include "kube/pods/pod-manifest.h"
+#include "kube/pods/references.h"
+#include "programs/snapshotctl/cluster/agents.h"
+#include "programs/snapshotctl/output.h"
+
+enum { LABEL_MAXIMUM = 63, CONTAINERS_MAXIMUM = 64 };
+
+static int open_context(const char *context, const char *namespace, struct cluster *ret,
+                        struct error *error)
+{
+    struct cluster cluster = {0};
+    struct kube_config *config;
+    int r = kube_config_of_user(context, &config, error);
+
+    if (r < 0)
+        return r;
+    cluster.namespace = text_copy(namespace ? namespace : "");
+    cluster.context_namespace = text_copy(config->namespace);
+    r = loop_new(NULL, &cluster.loop, error);
+    if (r < 0)
+        kube_config_free(config);
+    else
+        r = kube_client_new(cluster.loop, config, &cluster.client, error);
+    if (r < 0)
+        cluster_done(&cluster);
+    else
+        *ret = cluster;
+    return r;
+}
+
+int cluster_open(const struct invocation *invocation, struct cluster *ret, struct error *error)
+{
+    return open_context(option_text(invocation, "kube-context"),
+                        option_text(invocation, "namespace"), ret, error);
+}
+
+const char *cluster_namespace(const struct cluster *cluster)
+{
+    return *cluster->namespace ? cluster->namespace : cluster->context_namespace;
+}
+
+void cluster_done(struct cluster *cluster)
+{
+    kube_client_free(cluster->client);
+    if (cluster->loop)
+        loop_free(cluster->loop);
+    free(cluster->namespace);
+    free(cluster->context_namespace);
+    *cluster = (struct cluster){0};
+}
+
+void cluster_set_namespace(const struct cluster *cluster, json_t *pod)
+{
+    const char *namespace = !*cluster->namespace && *kube_namespace(pod)
+                                ? kube_namespace(pod)
+                                : cluster_namespace(cluster);
+
+    (void)json_object_set_new(json_object_get(pod, "metadata"), "namespace",
+                              json_string(namespace));
+}
+
+int cluster_read_pod(const struct invocation *invocation, json_t **ret_pod, struct error *error)
+{
+    json_auto_t *objects = NULL;
+    int r = pod_manifest_read(option_text(invocation, "manifest"), &objects, error);
+
+    return r < 0 ? r : pod_manifest_take(objects, ret_pod, error);
+}
+
+int cluster_read_id(const struct invocation *invocation, const char **ret_id, struct error *error)
+{
+    const char *id = option_text(invocation, "checkpoint-id");
+    size_t length = id ? strlen(id) : 0;
+
+    if (id && (length > LABEL_MAXIMUM || !isalnum((unsigned char)id[length - 1])))
+        return error_set(
+            error, "usage", 0,
+            "--checkpoint-id '%s' is invalid: it may have at most %d characters and must end "
+            "with a letter or a digit",
+            id, LABEL_MAXIMUM);
+    *ret_id = id;
+    return 0;
+}
+
+static bool is_name_in_list(char *const *names, const char *name)
+{
+    for (; *names; names++) {
+        if (text_equal(*names, name))
+            return true;
+    }
+    return false;
+}
+
+int cluster_read_containers(const struct invocation *invocation, char ***ret_names,
+                            struct error *error)
+{
+    const char *text = option_text(invocation, "containers");
+    CLEANUP(free_ptr) char *copy = text_copy(text ? text : "");
+    char **names = allocate((CONTAINERS_MAXIMUM + 1) * sizeof *names), *rest = copy, *name;
+    size_t count = 0;
+
+    while (text && (name = strsep(&rest, ","))) {
+        name += strspn(name, " ");
+        name[strcspn(name, " ")] = 0;
+        if (!*name || is_name_in_list(names, name) || count == CONTAINERS_MAXIMUM) {
+            setting_list_free(names);
+            return error_set(error, "usage", 0,
+                             "--containers '%s' is not a list of different names", text);
+        }
+        names[count++] = text_copy(name);
+    }
+    if (count == 0)
+        free(STEAL_PTR(names));
+    *ret_names = names;
+    return 0;
+}
+
+int cluster_read_references(const char *namespace, json_t **ret_ids, struct error *error)
+{
+    CLEANUP(cluster_done) struct cluster cluster = {0};
+    int r;
+
+    if (!namespace) {
+        *ret_ids = json_object();
+        return 0;
+    }
+    r = open_context(NULL, namespace, &cluster, error);
+    return r < 0 ? r : references_read(cluster.client, namespace, ret_ids, error);
+}
+
+const char *cluster_seccomp(const struct invocation *invocation)
+{
+    const char *profile = option_text(invocation, "seccomp");
+
+    if (option_flag(invocation, "openshift") && !option_given(invocation, "seccomp"))
+        return NULL; /* restricted-v2 allows no profile of the node */
+    return text_equal(profile, "none") ? NULL : profile;
+}
+
+void cluster_choose_seccomp(const struct invocation *invocation, json_t *pod)
+{
+    json_t *security = kube_get(pod, "spec", "securityContext");
+
+    if (!cluster_seccomp(invocation) || !json_object_get(security, "seccompProfile"))
+        return;
+    if (option_given(invocation, "seccomp"))
+        (void)json_object_del(security, "seccompProfile");
+    else if (text_equal(kube_text(security, "seccompProfile", "type"), "Unconfined"))
+        reporter_note(invocation->reporter,
+                      "The pod keeps its own seccomp profile, which allows io_uring. Programs that "
+                      "use it can't be saved");
+}
+
+enum pod_readiness cluster_readiness(const struct invocation *invocation)
+{
+    return text_equal(option_text(invocation, "ready-by"), "probe") ? POD_READY_BY_PROBE
+                                                                    : POD_READY_BY_FILE;
+}
+
+char *cluster_location(const struct cluster *cluster, const json_t *pod, const char *id)
+{
+    const char *base = kube_text(pod, "metadata", "annotations", ANNOTATION_STORAGE_PATH);
+    CLEANUP(agents_done) struct agents agents = {0};
+
+    if ((!base || !*base) && agents_find(cluster->client, kube_namespace(pod), &agents, NULL) == 0)
+        base = agents.agents[0].store ? agents.agents[0].store : agents.agents[0].pod_store;
+    return text_format("%s/%s", base && *base ? base : STORAGE_DIRECTORY, id);
+}
+
+void cluster_print(const struct invocation *invocation, json_t *result)
+{
+    const char *key;
+    json_t *value;
+
+    if (invocation->json) {
+        print_json_object(stdout, result);
+        return;
+    }
+    json_object_foreach(result, key, value)
+    {
+        (void)printf("%s=", key);
+        print_safe(stdout, json_string_value(value));
+        (void)putchar('\n');
+    }
+    json_decref(result);
+}

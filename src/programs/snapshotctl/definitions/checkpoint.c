@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What `checkpoint` and `preflight` offer. Users read these texts in the help, the completion and
+ * the manual. */
+#include "programs/snapshotctl/definitions/container-options.h"
+
+static const struct option_definition checkpoint_options[] = {
+    {.name = "container",
+     .letter = 'c',
+     .value = "NAME",
+     .type = VALUE_TEXT,
+     .help = "Save a running container",
+     .more =
+         CONTAINER_MORE " The snapshot contains the processes, the files that the container has "
+                        "changed, and its tmpfs mounts, but not its volumes.",
+     .example = "snapshotctl checkpoint --container web --id web"},
+    OPTION_RUNTIME("checkpoint --container web"),
+    OPTION_RUNTIME_STATE("checkpoint --container web"),
+    {.name = "exclude",
+     .value = "PATTERN",
+     .type = VALUE_TEXT,
+     .repeats = true,
+     .help = "Do not save the changed files of a container that match; may be repeated",
+     .more = "A pattern with a slash matches whole paths (\"/var/cache/*\"), one without matches "
+             "file names (\"*.pyc\"). After a restore, these files are as in the image. Files that "
+             "the processes have open or mapped are saved in any case.",
+     .example = "snapshotctl checkpoint --container web --exclude __pycache__"},
+    {.name = "no-rootfs",
+     .type = VALUE_FLAG,
+     .help = "Do not save any changed files of a container",
+     .more = "For containers without an overlay file system, or without important changes.",
+     .example = "snapshotctl checkpoint --container web --no-rootfs"},
+    {.name = "trust-container",
+     .type = VALUE_FLAG,
+     .help = "Save a container even if it could gain root rights on this machine",
+     .more =
+         "During a checkpoint, CRIU runs with root rights among the processes of the container. "
+         "Processes with the capability SYS_PTRACE could take control of it. Use this option "
+         "only for programs that you would also run as root on the machine itself.",
+     .example = "snapshotctl checkpoint --container training --trust-container"},
+    {.name = "pid",
+     .letter = 'p',
+     .value = "PID",
+     .type = VALUE_PID,
+     .completion = COMPLETE_PID,
+     .help = "Save a process that `snapshotctl run` did not start, and its descendants",
+     .more = "Not every such process can be saved: check with `snapshotctl preflight --pid PID`.",
+     .example = "snapshotctl checkpoint --pid 4711 --id service"},
+    {.name = "id",
+     .value = "ID",
+     .type = VALUE_NAME,
+     .completion = COMPLETE_SNAPSHOT,
+     .help = "Name of the snapshot",
+     .more = "The default is the name of the workload. If a snapshot of this name exists, it gets "
+             "a new version, and the older ones stay.",
+     .example = "snapshotctl checkpoint llama --id llama-warm"},
+    {.name = "leave-running",
+     .type = VALUE_FLAG,
+     .help = "Let the workload continue after the checkpoint",
+     .more = "Without this option, the workload ends as soon as its snapshot is complete. If the "
+             "checkpoint fails, the workload always continues.",
+     .example = "snapshotctl checkpoint llama --leave-running"},
+    {.name = "gpu-buffer",
+     .value = "BYTES",
+     .type = VALUE_BYTES,
+     .help = "Use this much free memory of each GPU to let the workload continue sooner",
+     .more = "For --leave-running and the path direct. As much device memory as fits is copied "
+             "within the GPU, and written to the snapshot while the workload runs again. No "
+             "program can allocate the memory of the buffer until the checkpoint ends.",
+     .example = "snapshotctl checkpoint llama --leave-running --gpu-buffer 16G"},
+    {.name = "compress",
+     .value = "HOW",
+     .type = VALUE_CHOICE,
+     .initial = "none",
+     .choices = "none|lz4|zstd|auto",
+     .completion = COMPLETE_CHOICES,
+     .help = "Compress large memory and large files in the snapshot",
+     .more =
+         "lz4 is faster. zstd saves more, and also shrinks the weights of models. auto measures "
+         "the speed of the store, and compresses a piece only if that makes the checkpoint "
+         "faster. The workload is frozen while its memory is compressed. A restore needs no "
+         "option.",
+     .example = "snapshotctl checkpoint llama --compress auto"},
+    {.name = "member",
+     .value = "RANK/SIZE",
+     .type = VALUE_TEXT,
+     .help = "Save the workload together with the other members of a group",
+     .more = "For workloads that work together, also on several machines with the same store. Run "
+             "one checkpoint for each rank from 0, with the same --id, within the time of "
+             "--timeout. The snapshots are called ID-RANK. If one member fails, all continue.",
+     .example = "snapshotctl checkpoint --container worker --id llama --member 1/2"},
+    {.name = "rehearse",
+     .type = VALUE_FLAG,
+     .help = "Test that the snapshot can be restored before the workload ends",
+     .more =
+         "Restores a copy in isolation, without running it, and removes it again. If that "
+         "fails, the snapshot is deleted, the workload continues, and the error gives the "
+         "reason. Without --leave-running, the workload is frozen during the test. The test needs "
+         "as much memory as the workload has. GPU state is not tested. This also works for "
+         "containers.",
+     .example = "snapshotctl checkpoint llama --rehearse"},
+    {.name = "tcp",
+     .value = "WHAT",
+     .type = VALUE_CHOICE,
+     .initial = "keep",
+     .choices = "keep|close|refuse",
+     .completion = COMPLETE_CHOICES,
+     .help = "What to do with established TCP connections",
+     .more = "keep: save them. Connections within the workload are restored; others continue if "
+             "the peer still waits at the restore. close: the restored workload sees them closed. "
+             "refuse: fail if there are any. Listening sockets are always saved.",
+     .example = "snapshotctl checkpoint llama --tcp close"},
+    {.name = "timeout",
+     .letter = 't',
+     .value = "SECONDS",
+     .type = VALUE_DURATION,
+     .initial = "60",
+     .help = "Cancel the checkpoint if it freezes the workload for longer",
+     .more = "The limit grows by one second for each 32 MB saved, so that large workloads do not "
+             "exceed it. A separate limit of the same length applies to locking the GPUs, and to a "
+             "copy of GPU memory that makes no progress.",
+     .example = "snapshotctl checkpoint llama --timeout 90s"},
+    {.name = "keep-logs",
+     .type = VALUE_FLAG,
+     .help = "Keep CRIU's logs even if the checkpoint succeeds",
+     .more = "After a failure they are always kept, and the error names their location.",
+     .example = "snapshotctl checkpoint llama --keep-logs"},
+    {.name = "skip-in-flight",
+     .help = "Leave out TCP connections that wait to be accepted",
+     .more = "By default, they make the checkpoint fail. With this option, their clients have to "
+             "connect to a restored server again.",
+     .example = "snapshotctl checkpoint llama --skip-in-flight"},
+    {.name = "ghost-limit",
+     .value = "BYTES",
+     .type = VALUE_BYTES,
+     .initial = "1G",
+     .help = "Largest deleted file that is saved if a process still has it open",
+     .more = "The contents of such a file exist nowhere else, so they must be in the snapshot. The "
+             "checkpoint fails if a file is larger. CRIU saves at most 4 GiB of each.",
+     .example = "snapshotctl checkpoint llama --ghost-limit 4G"},
+    END_OF_OPTIONS,
+};
+
+static const struct example checkpoint_examples[] = {
+    {"snapshotctl checkpoint llama", "Save the workload 'llama' as snapshot 'llama' and end it."},
+    {"snapshotctl checkpoint llama --leave-running", "The same, but let the workload continue."},
+    {"snapshotctl checkpoint --pid 4711 --id service", "Save a process and its descendants."},
+    {"snapshotctl checkpoint --container web", "Save a container."},
+    END_OF_EXAMPLES,
+};
+
+static const struct exit_meaning checkpoint_exits[] = {
+    {3, "Refused: the preflight check or the rehearsal found a problem. The workload continues."},
+    {5, "This machine lacks CRIU, a right or a kernel feature."},
+    END_OF_EXITS,
+};
+
+const struct command checkpoint_definition = {
+    .name = "checkpoint",
+    .summary = "Save a running workload as a snapshot",
+    .description =
+        "Freezes the processes of a workload and saves their memory, open files and GPU state. If "
+        "anything fails, the workload continues as before, and no partial snapshot remains.\n\n"
+        "After a successful checkpoint the workload ends, unless --leave-running is given.",
+    .options = checkpoint_options,
+    .operand = OPERAND_WORKLOAD_PID_OR_CONTAINER,
+    .examples = checkpoint_examples,
+    .exits = checkpoint_exits,
+    .needs_root = true,
+    .in_cluster = &checkpoint_in_cluster,
+    .handler = command_checkpoint};
+
+static const struct option_definition preflight_options[] = {
+    {.name = "pid",
+     .letter = 'p',
+     .value = "PID",
+     .type = VALUE_PID,
+     .completion = COMPLETE_PID,
+     .help = "Check a process that `snapshotctl run` did not start, and its descendants",
+     .example = "snapshotctl preflight --pid 4711"},
+    {.name = "container",
+     .letter = 'c',
+     .value = "NAME",
+     .type = VALUE_TEXT,
+     .help = "Check a running container",
+     .more = CONTAINER_MORE,
+     .example = "snapshotctl preflight --container web"},
+    OPTION_RUNTIME("preflight --container web"),
+    OPTION_RUNTIME_STATE("preflight --container web"),
+    {.name = "no-rootfs", .type = VALUE_FLAG, .help = "Check for a checkpoint with --no-rootfs"},
+    {.name = "trust-container",
+     .type = VALUE_FLAG,
+     .help = "Check for a checkpoint with --trust-container"},
+    {.name = "tcp",
+     .value = "WHAT",
+     .type = VALUE_CHOICE,
+     .initial = "keep",
+     .choices = "keep|close|refuse",
+     .completion = COMPLETE_CHOICES,
+     .help = "Check for a checkpoint with this --tcp",
+     .example = "snapshotctl preflight llama --tcp close"},
+    {.name = "skip-in-flight",
+     .help = "Check for a checkpoint with --skip-in-flight",
+     .example = "snapshotctl preflight llama --skip-in-flight"},
+    {.name = "ghost-limit",
+     .value = "BYTES",
+     .type = VALUE_BYTES,
+     .initial = "1G",
+     .help = "Check for a checkpoint with this --ghost-limit",
+     .example = "snapshotctl preflight llama --ghost-limit 4G"},
+    {.name = "compress",
+     .value = "HOW",
+     .type = VALUE_CHOICE,
+     .initial = "none",
+     .choices = "none|lz4|zstd|auto",
+     .completion = COMPLETE_CHOICES,
+     .help = "Check for a checkpoint with this --compress",
+     .example = "snapshotctl preflight llama --compress zstd"},
+    {.name = "leave-running",
+     .type = VALUE_FLAG,
+     .help = "Check for a checkpoint with --leave-running",
+     .example = "snapshotctl preflight llama --leave-running"},
+    END_OF_OPTIONS,
+};
+
+static const struct example preflight_examples[] = {
+    {"snapshotctl preflight llama", "Check a workload without touching it."},
+    END_OF_EXAMPLES,
+};
+
+static const struct exit_meaning preflight_exits[] = {
+    {3, "A checkpoint would be refused. The findings say why."},
+    {5, "This machine lacks CRIU, a right or a kernel feature."},
+    END_OF_EXITS,
+};
+
+const struct command preflight_definition = {
+    .name = "preflight",
+    .summary = "Check whether a running workload can be saved",
+    .description = "Looks for everything that would make a checkpoint or a later restore fail. The "
+                   "workload continues to run and notices nothing.",
+    .options = preflight_options,
+    .operand = OPERAND_WORKLOAD_PID_OR_CONTAINER,
+    .examples = preflight_examples,
+    .exits = preflight_exits,
+    .handler = command_preflight};

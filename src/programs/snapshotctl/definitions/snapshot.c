@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the commands for stored snapshots offer: list, inspect, verify, prefetch, delete and gc.
+ * Users read these texts in the help, the completion and the manual. */
+#include "programs/snapshotctl/command.h"
+
+static const struct exit_meaning damaged_exits[] = {
+    {4, "The snapshot is damaged."},
+    END_OF_EXITS,
+};
+
+static const struct example list_examples[] = {
+    {"snapshotctl list", "Show all snapshots with their size and age."},
+    {"snapshotctl list llama", "Show the versions of one snapshot."},
+    {"snapshotctl list --json | jq -r '.snapshots[].id'", "Print the names for a script."},
+    END_OF_EXAMPLES,
+};
+
+const struct command list_definition = {
+    .name = "list",
+    .summary = "List snapshots",
+    .description =
+        "Lists every version of every snapshot in the store, including damaged ones. With "
+        "ID, lists only the versions of that snapshot, and fails if it does not exist. A snapshot "
+        "is complete if all its files exist and have the right size; `verify` also checks their "
+        "contents.",
+    .operand = {.name = "ID", .minimum = 0, .maximum = 1, .completion = COMPLETE_SNAPSHOT},
+    .examples = list_examples,
+    .in_cluster = &list_in_cluster,
+    .handler = command_list};
+
+static const struct option_definition inspect_options[] = {
+    {.name = "html",
+     .value = "FILE",
+     .type = VALUE_TEXT,
+     .completion = COMPLETE_FILE,
+     .help = "Write a web page to this file; - means standard output",
+     .more = "The page shows the command, the TCP ports, the names of environment variables (never "
+             "their values), how to restore, the processes, the sizes, the duration of each phase, "
+             "and all files. It works offline and contains no scripts.",
+     .example = "snapshotctl inspect llama --html llama.html"},
+    END_OF_OPTIONS,
+};
+
+static const struct example inspect_examples[] = {
+    {"snapshotctl inspect llama", "Describe the newest version."},
+    {"snapshotctl inspect llama@2 --json", "Print the manifest of version 2."},
+    {"snapshotctl inspect llama --html llama.html", "Write the description as a web page."},
+    END_OF_EXAMPLES,
+};
+
+const struct command inspect_definition = {
+    .name = "inspect",
+    .summary = "Describe a snapshot",
+    .description =
+        "Shows where and when the snapshot was taken, its processes, GPUs and sizes, and "
+        "how long each phase took. With --json, prints the complete manifest and the path "
+        "of the snapshot.",
+    .options = inspect_options,
+    .operand = OPERAND_SNAPSHOT,
+    .examples = inspect_examples,
+    .exits = damaged_exits,
+    .in_cluster = &inspect_in_cluster,
+    .handler = command_inspect};
+
+static const struct example verify_examples[] = {
+    {"snapshotctl verify llama", "Check the newest version."},
+    END_OF_EXAMPLES,
+};
+
+const struct command verify_definition = {
+    .name = "verify",
+    .summary = "Check a snapshot for damage",
+    .description = "Reads all files of the snapshot and compares them with their checksums. Lists "
+                   "each file that is damaged or missing, has the wrong size, or does not belong "
+                   "there.",
+    .operand = OPERAND_SNAPSHOT,
+    .examples = verify_examples,
+    .exits = damaged_exits,
+    .in_cluster = &verify_in_cluster,
+    .handler = command_verify};
+
+static const struct option_definition prefetch_options[] = {
+    {.name = "pin",
+     .value = "SECONDS",
+     .type = VALUE_DURATION,
+     .help = "Lock the snapshot in memory for this time",
+     .more = "Other files can't displace it, and programs can't use this memory. A process named "
+             "snapshot-pin keeps the lock, and ends early if the snapshot is deleted.",
+     .example = "snapshotctl prefetch llama --pin 10m"},
+    END_OF_OPTIONS,
+};
+
+static const struct example prefetch_examples[] = {
+    {"snapshotctl prefetch llama", "Prepare a fast restore."},
+    END_OF_EXAMPLES,
+};
+
+const struct command prefetch_definition = {
+    .name = "prefetch",
+    .summary = "Read a snapshot into memory to speed up its restore",
+    .description =
+        "A restore is no faster than the disk that holds the snapshot. This command reads "
+        "all files into the page cache of the kernel. They stay there until other "
+        "programs need the memory.",
+    .operand = OPERAND_SNAPSHOT,
+    .options = prefetch_options,
+    .examples = prefetch_examples,
+    .handler = command_prefetch};
+
+static const struct option_definition delete_options[] = {
+    {.name = "all-versions",
+     .type = VALUE_FLAG,
+     .help = "Delete every version of the snapshot",
+     .more = "Required if ID has several versions and you do not name one.",
+     .example = "snapshotctl delete llama --all-versions"},
+    END_OF_OPTIONS,
+};
+
+static const struct example delete_examples[] = {
+    {"snapshotctl delete llama@1", "Delete one version."},
+    {"snapshotctl delete llama --all-versions", "Delete all versions."},
+    END_OF_EXAMPLES,
+};
+
+const struct command delete_definition = {
+    .name = "delete",
+    .summary = "Delete a snapshot",
+    .description =
+        "Deletes one version of a snapshot, or all of them with --all-versions. A snapshot "
+        "that is being restored can't be deleted.",
+    .options = delete_options,
+    .operand = OPERAND_SNAPSHOT,
+    .examples = delete_examples,
+    .in_cluster = &delete_in_cluster,
+    .handler = command_delete};
+
+static const struct option_definition gc_options[] = {
+    {.name = "keep",
+     .value = "N",
+     .type = VALUE_NUMBER,
+     .help = "Delete all but the newest N versions of each snapshot",
+     .example = "snapshotctl gc --keep 3"},
+    {.name = "older-than",
+     .value = "DURATION",
+     .type = VALUE_DURATION,
+     .help = "Delete versions that are older than this",
+     .more = "Together with --keep, the newest N versions stay, whatever their age.",
+     .example = "snapshotctl gc --keep 1 --older-than 14d"},
+    {.name = "max-size",
+     .value = "SIZE",
+     .type = VALUE_BYTES,
+     .help = "Delete the oldest versions until the store is no larger than this",
+     .more = "Together with --keep or --older-than, deletes only versions that these options "
+             "select.",
+     .example = "snapshotctl gc --keep 1 --max-size 500GiB"},
+    {.name = "except",
+     .value = "ID",
+     .type = VALUE_NAME,
+     .completion = COMPLETE_SNAPSHOT,
+     .repeats = true,
+     .help = "Keep all versions of this snapshot; may be repeated",
+     .example = "snapshotctl gc --older-than 30d --except llama"},
+    {.name = "used-in",
+     .value = "NAMESPACE",
+     .type = VALUE_TEXT,
+     .help = "Keep snapshots that objects in this Kubernetes namespace use",
+     .more =
+         "Such objects are pods, Deployments and others that create pods, DynamoCheckpoints and "
+         "DynamoGraphDeployments. If they can't be read, nothing is deleted. This option works "
+         "inside the cluster, where the charts use it for `retention`. Elsewhere, use "
+         "--namespace.",
+     .example = "snapshotctl gc --older-than 30d --used-in my-app"},
+    {.name = "dry-run",
+     .type = VALUE_FLAG,
+     .help = "Show what would be deleted, and delete nothing",
+     .example = "snapshotctl gc --keep 1 --dry-run"},
+    END_OF_OPTIONS,
+};
+
+static const struct example gc_examples[] = {
+    {"snapshotctl gc --dry-run", "Show what interrupted operations have left behind."},
+    {"snapshotctl gc --keep 2 --older-than 30d",
+     "Delete versions older than 30 days, but keep the newest two of each snapshot."},
+    END_OF_EXAMPLES,
+};
+
+const struct command gc_definition = {
+    .name = "gc",
+    .summary = "Delete old snapshots and leftover files",
+    .description =
+        "Deletes files that interrupted checkpoints and deletions have left behind. With "
+        "--keep, --older-than or --max-size, also deletes old versions of snapshots. "
+        "Damaged snapshots stay until you delete them by name. So do snapshots of workloads that "
+        "`snapshotctl ps` lists as saved, because they are the only copies.",
+    .options = gc_options,
+    .examples = gc_examples,
+    .in_cluster = &gc_in_cluster,
+    .handler = command_gc};

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Describes a snapshot for people. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "data/snapshot/snapshot.h"
+
+/* For a terminal. `verbose`: also lists all files and digests. */
+void inspect_text(FILE *stream, const struct snapshot *snapshot, bool verbose);
+
+/* As one HTML page that works offline and contains no scripts. */
+void inspect_page(FILE *stream, const struct snapshot *snapshot);
+
+struct manifest;
+struct manifest_file;
+
+/* All files, largest first. The caller frees the array; the files belong to `contents`. */
+const struct manifest_file **files_by_size(const struct manifest *contents);

@@ -1,8 +1,0 @@
-suspend_lib = static_library('suspend', 'address-space.c', 'resume.c', 'space.c', 'subject.c', 'suspend.c',
-  include_directories: source_dir, dependencies: [basic, proc, cuda, gpumem, snapshot, records, capture, restore, jansson])
-suspend = declare_dependency(link_with: suspend_lib, include_directories: source_dir,
-  dependencies: [basic, proc, cuda, gpumem, snapshot, records, capture, restore, jansson])
-
-install_man(files('../../man/cuda-checkpoint.1'))
-cuda_checkpoint = executable('cuda-checkpoint', 'cuda-checkpoint.c',
-  include_directories: source_dir, dependencies: [cuda, gpumem], install: true)

@@ -1,9 +1,0 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#pragma once
-
-#include "basic/error.h"
-
-/* Sends SIGTERM to the main process of a workload, or to all others if that has ended, and kills
- * all its processes after `timeout_msec`. Returns once all have ended. Errors:
- * "workload-unkillable", and those of workload_load_living(). */
-int workload_stop(const char *state, const char *name, unsigned timeout_msec, struct error *error);

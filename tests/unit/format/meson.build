@@ -1,6 +1,0 @@
-# Needs the fixture of tests/unit/snapshot.
-foreach name : ['description', 'extents', 'layout', 'manifest']
-  test('format-' + name,
-    executable('test-format-' + name, 'test-' + name + '.c', dependencies: snapshot_fixture),
-    suite: 'unit', timeout: 120)
-endforeach

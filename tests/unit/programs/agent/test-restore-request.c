@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What an agent accepts when it restores into a pod, and where its records and logs are. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "programs/agent/operations/operation.h"
+
+static struct container_restore_request request_with(const struct agent_settings *settings)
+{
+    struct order order = {.kind = ORDER_RESTORE, .id = (char *)"one"};
+    struct operation operation = {.order = &order, .settings = settings};
+
+    return operation_restore_request(&operation, "one");
+}
+
+/* Several replicas write to one log on a shared volume, as with `server > /shared/server.log`. */
+static void test_shared_log(void **state)
+{
+    const struct agent_settings strict = {.append_output = false}, shared = {.append_output = true};
+
+    (void)state;
+    assert_false(request_with(&strict).append_output);
+    assert_true(request_with(&shared).append_output);
+}
+
+static void test_changed_files(void **state)
+{
+    const struct agent_settings strict = {.any_files = false}, any = {.any_files = true};
+
+    (void)state;
+    assert_false(request_with(&strict).any_files);
+    assert_true(request_with(&any).any_files);
+}
+
+/* Pods can write to the store. A record there could pass off any process as a workload, and CRIU
+ * would enter its namespaces with the rights of the agent. The store may also be read-only, or on a
+ * server that maps root to another user, so the logs can't be there either. */
+static void test_records_and_logs_are_not_in_the_store(void **state)
+{
+    const struct agent_settings settings = {.state_directory = (char *)"/run/agent"};
+    struct order order = {.kind = ORDER_CAPTURE, .id = (char *)"one"};
+    struct operation operation = {.order = &order, .settings = &settings};
+
+    (void)state;
+    assert_string_equal(operation_capture_request(&operation, NULL).state, "/run/agent");
+    assert_string_equal(operation_restore_request(&operation, "one").options.state, "/run/agent");
+    assert_null(operation_restore_request(&operation, "one").options.logs);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_shared_log),
+        cmocka_unit_test(test_changed_files),
+        cmocka_unit_test(test_records_and_logs_are_not_in_the_store),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
