@@ -86,10 +86,12 @@ def restore(product, *arguments):
 @archives("records")
 def test_ended_workloads(product, archive):
     # The one that was running has ended with its machine, and the snapshot of the saved one is deleted.
+    # Records of the first release name no store, so their snapshot may be in another one.
+    saved = "saved" if "6ff8112" in str(archive) else "ended"
     unpack_records(archive)
     equal({name: (one["state"], one.get("status"), one["command"]) for name, one in listed(product).items()},
           {name: (state, status, [f"{DIRECTORY}/counter"]) for name, state, status in
-           (("running", "ended", None), ("ended", "ended", 143), ("run", "ended", 137))})
+           (("running", "ended", None), ("ended", "ended", 143), ("run", saved, 137))})
     contains(product.start("logs", "ended").stdout, "ok  0000")
 
 

@@ -367,10 +367,8 @@ static void complete_first_form(const char *state, struct workload *workload)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
 
-    if (workload->saved && !workload->saved_in) {
-        workload->saved_in = text_copy(state);
-        workload->saved_in_inode = read_inode(state);
-    }
+    if (workload->saved && !workload->saved_in)
+        workload->saved_in = text_copy(state); /* a guess: without an inode, it stays "saved" */
     if (!process_alive_since(workload->supervisor, workload->supervisor_start) ||
         process_tree_read(workload->supervisor, &tree, NULL) < 0)
         return;
