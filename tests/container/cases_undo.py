@@ -136,7 +136,7 @@ def progress_file(case):
     case.product.may_fail = True
     progress, log = case.directory / "progress", pathlib.Path(f"/proc/{target.pid}/root/etc/log")
     progress.touch()
-    program = pathlib.Path(case.product.program).parents[2] / "tests/container/restore-with-progress"
+    program = pathlib.Path(case.product.program).parents[3] / "tests/container/restore-with-progress"
 
     def begin(fault):
         return subprocess.Popen([program, case.product.store, "one", str(target.pid), progress],

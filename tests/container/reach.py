@@ -238,11 +238,10 @@ def own_mount(setup):
     folder = setup.here.directory / "host"
     folder.mkdir()
     machine.run("mount", "-t", "tmpfs", "-o", "mode=755", setup.here.name, folder)
-    build = pathlib.Path(SNAPSHOTCTL).parents[1]
-    for part in ("nsrestore/nsrestore", "criu/inside/criu-inside.so"):
-        shutil.copy(build / part, folder)
+    for part in ("src/programs/nsrestore/nsrestore", "src/host/criu/inside/criu-inside.so"):
+        shutil.copy(program(part), folder)
     (folder / "criu-plugins").mkdir()
-    shutil.copy(build / "criu/plugin/stasis_plugin.so", folder / "criu-plugins")
+    shutil.copy(program("src/host/criu/plugin/stasis_plugin.so"), folder / "criu-plugins")
     shutil.copy("/bin/true", folder)
     setup.environment["STASIS_LIBEXEC"] = str(folder)
     private = pathlib.Path("~/.cache/stasis/criu").expanduser()
