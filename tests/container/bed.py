@@ -30,6 +30,7 @@ from machine import Failure
 from harness import diagnostics
 
 MAPPING = threading.Lock()
+WRAPPING = threading.Lock()
 
 __all__ = ["Bed", "Containerd", "Container", "Failure", "Unavailable", "compare", "net"]
 
@@ -79,9 +80,11 @@ def oci_program(name, directory):
     if not machine.read(unified / "cgroup.controllers").strip():
         return found
     wrapper = directory / "bin" / "crun"
-    wrapper.parent.mkdir(exist_ok=True)
-    wrapper.write_text(HIDE_UNIFIED.format(groups=unified, program=found))
-    wrapper.chmod(0o755)
+    # Nobody can run a file that is open for writing, and the children of other threads inherit our descriptors.
+    with WRAPPING:
+        if not wrapper.exists():
+            machine.run("install", "-D", "/dev/stdin", wrapper, stdin=None,
+                        input=HIDE_UNIFIED.format(groups=unified, program=found))
     return str(wrapper)
 
 
