@@ -7,7 +7,7 @@ test('cluster', python, args: [harness_program, files('smoke.py')],
   suite: 'bed', protocol: 'tap', is_parallel: false, timeout: 600)
 # The suites of the product share its images: whichever comes first makes them. Each has a cluster of its
 # own, so tools/test runs those of each part beside those of the other.
-clusters = {'standalone': 1, 'eras': 2, 'variables': 1, 'checkpoints': 1, 'day_two': 1, 'dynamo': 2}
+clusters = {'standalone': 1, 'eras': 2, 'variables': 1, 'checkpoints': 1, 'day_two': 1, 'dynamo': 1}
 foreach name, part : clusters
   test(name, python,
     args: [harness_program, files(name + '.py'), '--images', meson.current_build_dir() / 'images'],
