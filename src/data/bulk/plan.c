@@ -62,8 +62,12 @@ static int select_extents(const struct extent_index *index, const struct bulk_lo
     return 0;
 }
 
+/* A small load has shorter slices, so that all threads get some. A sink with buffers of its own
+ * needs longer to start a thread than that would save. */
 static void divide_into_slices(struct load_plan *plan)
 {
+    const size_t share = plan->count / plan->threads / 2;
+    const size_t wanted = plan->into_sink ? SLICE_EXTENTS : MIN(share, SLICE_EXTENTS);
     uint64_t stored = 0;
 
     for (size_t i = 0; i < plan->count; i++) {
@@ -72,7 +76,7 @@ static void divide_into_slices(struct load_plan *plan)
         plan->sizes[plan->slices] += length_in_object(plan, &plan->extents[i]);
         stored += extent_padded(&plan->extents[i]);
         if (i + 1 == plan->count || count == SLICE_EXTENTS_MAXIMUM ||
-            (count >= SLICE_EXTENTS && stored >= plan->run_bytes)) {
+            (count >= wanted && stored >= plan->run_bytes)) {
             plan->starts[++plan->slices] = i + 1;
             stored = 0;
         }
@@ -83,7 +87,7 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
                    struct error *error)
 {
     const bool remote = bulk->blobs->remote;
-    const size_t slices = bulk->index.count / SLICE_EXTENTS + 2;
+    const size_t slices = bulk->index.count + 1;
     uint64_t stored = 0;
     unsigned reads;
     int r;
@@ -105,8 +109,8 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
     else /* the buffer of a sink takes one extent */
         plan->run_bytes = plan->into_sink ? 0 : LOCAL_RUN_BYTES;
     plan->buffer_size = roundup(MAX(plan->buffer_size, plan->run_bytes), (size_t)EXTENT_ALIGNMENT);
-    divide_into_slices(plan);
     plan->threads = load->threads ? copy_threads(load->threads) : bulk_threads(bulk, load->access);
+    divide_into_slices(plan);
     plan->threads = (unsigned)MIN(plan->threads, plan->slices);
     reads =
         remote ? REMOTE_READS : plan->threads * (load->access == BLOB_QUEUED ? QUEUED_READS : 1);
