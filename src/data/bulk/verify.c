@@ -188,7 +188,7 @@ int bulk_verify(const struct bulk *bulk, unsigned threads, const struct progress
         if (ret_damages[i].failure)
             continue;
         check.maps[i] = calloc(length, sizeof(uint64_t));
-        if (!check.maps[i])
+        if (!check.maps[i]) /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): check_done() frees */
             return error_set(error, "out-of-memory", ENOMEM, "A shard is too large to check");
     }
     r = bulk_load(bulk, &load, error);

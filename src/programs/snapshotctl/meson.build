@@ -52,5 +52,5 @@ foreach shell : [['bash', 'snapshotctl.bash', 'bash-completion/completions'],
 endforeach
 
 # The manuals of the releases have people put src/cli of the build directory into their PATH.
-custom_target('src/cli', output: 'cli.stamp', capture: true, build_by_default: true,
+custom_target('link of the releases', output: 'cli.stamp', capture: true, build_by_default: true,
   command: ['sh', '-c', 'rm -rf "$0" && ln -s programs/snapshotctl "$0"', meson.project_build_root() / 'src/cli'])
