@@ -217,6 +217,15 @@ def test_prefetch_reads_everything(store):
     equal(store.run("prefetch", "demo").returncode, 1)
 
 
+@pytest.mark.parametrize("file", ["bulk/0", "bulk/index"])
+@pytest.mark.parametrize("damage", [pathlib.Path.unlink, lambda path: os.truncate(path, 8)], ids=["gone", "short"])
+def test_prefetch_of_damaged_bulk_data(store, file, damage):
+    damage(store.path(store.make("demo", "memory:7=12288")) / file)
+    done = store.run("prefetch", "demo")
+    equal(done.returncode, 1)
+    contains(done.stderr, "code: copy-read")
+
+
 def test_verify_finds_a_flipped_bit(store):
     store.make("demo")
     done = store.run("verify", "demo")

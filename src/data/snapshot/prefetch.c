@@ -77,6 +77,9 @@ static int run_prefetch(void *context, const struct progress *progress, struct e
         r = snapshot_open_bulk(prefetch.snapshot, &bulk, error);
     if (r == 0)
         r = bulk_load(bulk, &load, error);
+    /* Judging the snapshot is the job of `verify`. Here every file that fails has one code. */
+    if (error_is(error, "snapshot-damaged") || error_is(error, "snapshot-read"))
+        error->code = "copy-read";
     if (r == 0)
         progress_update(progress, snapshot_bytes(context), snapshot_bytes(context));
     return r;
