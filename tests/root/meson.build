@@ -203,7 +203,7 @@ test(
 )
 
 test(
-  'pipes',
+  'entrypoint',
   python,
   args: [harness, files('entrypoint.py')],
   depends: restore_entrypoint,

@@ -125,7 +125,7 @@ const struct option_definition *option_find_letter(const struct option_definitio
 /* The choice at `index` in `choices` ("a|b|c"), as pointer and length; false past the end. */
 bool choice_at(const char *choices, size_t index, const char **ret_choice, size_t *ret_length);
 
-/* The definitions, in cli/definitions/. */
+/* The definitions, in definitions/. */
 extern const struct command run_definition, ps_definition, logs_definition, stop_definition,
     suspend_definition, resume_definition;                               /* workload.c */
 extern const struct command checkpoint_definition, preflight_definition; /* checkpoint.c */
@@ -176,7 +176,7 @@ extern const struct command list_in_cluster, inspect_in_cluster, verify_in_clust
         .what = NULL \
     }
 
-/* Handlers, one file each: cli/commands/NAME.c, and cli/cluster/NAME.c. */
+/* Handlers, one file each: commands/NAME.c, and cluster/NAME.c. */
 int command_run(const struct invocation *invocation, struct error *error);
 int command_checkpoint(const struct invocation *invocation, struct error *error);
 int command_restore(const struct invocation *invocation, struct error *error);

@@ -3,7 +3,7 @@
  * Device paths: the ways in which device memory leaves a process and returns. Each process of a
  * tree uses one. The manifest names it ("memory_path"), and a restore uses the same. "staged" works
  * for any CUDA process: the driver copies device memory into the process's own memory, which CRIU
- * saves. Other paths are in gpumem/.
+ * saves. Other paths are in host/gpu/memory/.
  *
  * The functions run in a leaf process that serves one path (worker/leaf.h) and may keep state
  * between calls. They work on a group: all processes of the tree that use the path or, while CRIU
