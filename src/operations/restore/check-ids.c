@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the process ids for a restore among the machine's processes. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -88,6 +89,19 @@ static int check_groups(const struct description *saved, uint64_t deadline, stru
     return 0;
 }
 
+/* The kernel frees an id only after it has left /proc: on a busy machine much later, if the process
+ * had many descriptors. F_SETOWN accepts the id until then. CRIU reports one that stays taken. */
+static void await_release(const struct description *saved, uint64_t deadline)
+{
+    CLEANUP(close_fd) int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
+    for (size_t i = 0; i < saved->process_count; i++) {
+        while (fcntl(null, F_SETOWN, (pid_t)saved->processes[i].pid) == 0 &&
+               clock_now_usec() < deadline)
+            clock_sleep_msec(END_POLL_MSEC);
+    }
+}
+
 int tree_restore_check_ids(const struct tree_restore *restore, struct error *error)
 {
     const struct description *saved = restore->common.saved;
@@ -105,5 +119,7 @@ int tree_restore_check_ids(const struct tree_restore *restore, struct error *err
         r = check_pid((pid_t)saved->processes[i].pid, deadline, error);
     if (r == 0)
         r = check_groups(saved, deadline, error);
+    if (r == 0)
+        await_release(saved, deadline);
     return r;
 }

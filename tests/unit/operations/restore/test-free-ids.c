@@ -22,7 +22,7 @@
 #include "base/basic/text.h"
 #include "operations/restore/tree.h"
 
-enum { END_MSEC = 100 };
+enum { END_MSEC = 100, DESCRIPTORS = 900, NO_PRIORITY = 77 };
 
 static int check_id(pid_t pid, struct error *error)
 {
@@ -96,11 +96,65 @@ static void end_of_process_is_awaited(void **state)
     close_fd(&pids[0]);
 }
 
+/* Checks an id as soon as it has left /proc, without letting its parent continue meanwhile. */
+static int check_vanished_id(void *context)
+{
+    const pid_t pid = *(pid_t *)context;
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d", (int)pid);
+    CLEANUP(close_fd) int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
+    if (sched_setscheduler(0, SCHED_FIFO, &(struct sched_param){1}) < 0)
+        return kill(pid, SIGKILL) < 0 ? 1 : NO_PRIORITY;
+    (void)kill(pid, SIGKILL);
+    while (access(path, F_OK) == 0)
+        (void)usleep(100);
+    return check_id(pid, NULL) < 0 || fcntl(null, F_SETOWN, pid) == 0;
+}
+
+static int open_many_files(void *context)
+{
+    for (int i = 0; i < DESCRIPTORS; i++)
+        (void)!dup(STDERR_FILENO);
+    (void)!write(*(int *)context, "", 1);
+    return pause();
+}
+
+/* The parent of a process drops its entries of /proc from the cache before it frees the id. */
+static void release_of_id_is_awaited(void **state)
+{
+    pid_t pid, checker;
+    int ready[2], status;
+    cpu_set_t one;
+    char byte;
+
+    (void)state;
+    CPU_ZERO(&one);
+    CPU_SET(sched_getcpu(), &one);
+    assert_int_equal(sched_setaffinity(0, sizeof one, &one), 0);
+    assert_int_equal(pipe2(ready, O_CLOEXEC), 0);
+    pid = child_start(CHILD_DIES_WITH_PARENT, open_many_files, &ready[1]);
+    assert_int_equal(read(ready[0], &byte, 1), 1);
+    for (int i = 0; i < DESCRIPTORS; i++) {
+        CLEANUP(free_ptr) char *path = text_format("/proc/%d/fdinfo/%d", (int)pid, i);
+
+        (void)!access(path, F_OK);
+    }
+    checker = child_start(CHILD_DIES_WITH_PARENT, check_vanished_id, &pid);
+    assert_int_equal(waitpid(pid, NULL, 0), pid);
+    assert_int_equal(waitpid(checker, &status, 0), checker);
+    close_fd(&ready[0]);
+    close_fd(&ready[1]);
+    if (WEXITSTATUS(status) == NO_PRIORITY)
+        skip();
+    assert_int_equal(status, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(live_process_has_its_id),
         cmocka_unit_test(end_of_process_is_awaited),
+        cmocka_unit_test(release_of_id_is_awaited),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
