@@ -163,7 +163,17 @@ class Pod:
                           options.get("attempt", 0))
 
     def stop(self):
-        self.cri.call("StopPodSandbox", pod_sandbox_id=self.id)
+        """containerd fails if a container ends by itself meanwhile. A kubelet then asks again, too."""
+        def stopped():
+            try:
+                self.cri.call("StopPodSandbox", pod_sandbox_id=self.id)
+            except bed.Failure as failure:
+                if "ttrpc: closed" not in str(failure):
+                    raise
+                return False
+            return True
+
+        machine.wait_until(stopped, f"pod {self.id} to stop", poll=0.2)
 
     def delete(self):
         self.stop()
