@@ -154,6 +154,7 @@ bool auto_report_parse(const char *text, const char *uid, struct auto_report *re
     auto_copy_text(report.node_class, sizeof report.node_class,
                    json_member_text(json, "nodeClass"));
     auto_report_set_container(&report, json_member_text(json, "container"));
+    auto_copy_text(report.digest, sizeof report.digest, json_member_text(json, "digest"));
     report.problem = problem_from_json(json, "problem");
     report.why_outdated = problem_from_json(json, "whyOutdated");
     *ret_report = report;
@@ -165,11 +166,15 @@ bool auto_answer_parse(const char *text, const char *uid, struct auto_answer *re
     struct auto_answer answer = {0};
     json_auto_t *json = load_message(text, uid, &answer.serial);
     int action = find_name(action_names, json_member_text(json, "action"));
+    uint64_t cold_seconds;
 
     if (action < 0 || !read_count(json, "version", &answer.version) ||
-        (action == AUTO_RESTORE && !answer.version))
+        (action == AUTO_RESTORE && !answer.version) ||
+        !read_count(json, "coldSeconds", &cold_seconds) || cold_seconds > INT_MAX)
         return false;
     answer.action = (enum auto_action)action;
+    auto_copy_text(answer.digest, sizeof answer.digest, json_member_text(json, "digest"));
+    answer.cold_seconds = (unsigned)cold_seconds;
     answer.reason = problem_from_json(json, "reason");
     *ret_answer = answer;
     return true;
@@ -178,22 +183,24 @@ bool auto_answer_parse(const char *text, const char *uid, struct auto_answer *re
 char *auto_report_format(const struct auto_report *report, const char *uid)
 {
     json_auto_t *json = json_build(
-        "{ss sI ss ss ss ss* so* so* so* so* so*}", "state", state_names[report->state], "serial",
-        (json_int_t)report->serial, "id", report->id, "nodeClass", report->node_class, "uid", uid,
-        "container", *report->container ? report->container : NULL, "version",
-        count_to_json(report->version), "bytes", count_to_json(report->bytes), "problem",
-        problem_to_json(&report->problem), "outdated", count_to_json(report->outdated),
-        "whyOutdated", problem_to_json(&report->why_outdated));
+        "{ss sI ss ss ss ss* so* so* ss* so* so* so*}", "state", state_names[report->state],
+        "serial", (json_int_t)report->serial, "id", report->id, "nodeClass", report->node_class,
+        "uid", uid, "container", *report->container ? report->container : NULL, "version",
+        count_to_json(report->version), "bytes", count_to_json(report->bytes), "digest",
+        *report->digest ? report->digest : NULL, "problem", problem_to_json(&report->problem),
+        "outdated", count_to_json(report->outdated), "whyOutdated",
+        problem_to_json(&report->why_outdated));
 
     return json_dumps(json, JSON_COMPACT);
 }
 
 char *auto_answer_format(const struct auto_answer *answer, const char *uid)
 {
-    json_auto_t *json =
-        json_build("{ss sI ss so* so*}", "action", action_names[answer->action], "serial",
-                   (json_int_t)answer->serial, "uid", uid, "version",
-                   count_to_json(answer->version), "reason", problem_to_json(&answer->reason));
+    json_auto_t *json = json_build(
+        "{ss sI ss so* ss* so* so*}", "action", action_names[answer->action], "serial",
+        (json_int_t)answer->serial, "uid", uid, "version", count_to_json(answer->version), "digest",
+        *answer->digest ? answer->digest : NULL, "coldSeconds", count_to_json(answer->cold_seconds),
+        "reason", problem_to_json(&answer->reason));
 
     return json_dumps(json, JSON_COMPACT);
 }

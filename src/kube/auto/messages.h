@@ -26,6 +26,9 @@ enum auto_state {
 
 enum { AUTO_NAME_MAXIMUM = 64, AUTO_TEXT_MAXIMUM = 512, AUTO_CONTAINER_DIGITS = 32 };
 
+/* A digest is the identity of a version. Only agents know what it is made of. */
+enum { AUTO_DIGEST_SIZE = 65 };
+
 struct auto_problem {
     char code[AUTO_NAME_MAXIMUM]; /* "": no problem */
     char message[AUTO_TEXT_MAXIMUM];
@@ -38,8 +41,9 @@ struct auto_report {
     unsigned serial;                    /* from 1 */
     enum auto_state state;
     char container[AUTO_CONTAINER_DIGITS + 1]; /* the beginning of its id; "": not known yet */
-    uint64_t version; /* that was saved, or whose restore was tried; 0: none */
-    uint64_t bytes;   /* of AUTO_SAVED */
+    uint64_t version;              /* that was saved, or whose restore was tried; 0: none */
+    uint64_t bytes;                /* of AUTO_SAVED */
+    char digest[AUTO_DIGEST_SIZE]; /* of AUTO_SAVED; "": not known */
     struct auto_problem problem;
     /* A version that has turned out missing, damaged or not valid for this container, which is
      * untouched and asks again; 0: none. It stays in the reports of this serial. */
@@ -58,8 +62,11 @@ enum auto_action {
 struct auto_answer {
     unsigned serial;
     enum auto_action action;
-    uint64_t version;           /* of AUTO_RESTORE */
-    struct auto_problem reason; /* of AUTO_START_COLD */
+    /* Of AUTO_RESTORE. Of AUTO_SAVE: the lowest number that the new version may get; 0: any. */
+    uint64_t version;
+    char digest[AUTO_DIGEST_SIZE]; /* of the version of AUTO_RESTORE; "": not known */
+    unsigned cold_seconds;         /* how long a cold start with this id has taken; 0: not known */
+    struct auto_problem reason;    /* of AUTO_START_COLD */
 };
 
 /* How long an agent keeps a running container waiting: without an answer, and after AUTO_WAIT. */

@@ -56,6 +56,7 @@ struct auto_status {
     struct auto_version version;
     uint64_t saves; /* how often a source was chosen */
     uint64_t restores, cold_starts;
+    unsigned cold_seconds; /* of the last cold start that was measured; 0: none */
     struct auto_problem reason;
     unsigned failures;   /* of saves and versions, since the last version that was restored */
     int64_t retry_usec;  /* no source is chosen before */

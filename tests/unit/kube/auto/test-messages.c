@@ -11,12 +11,13 @@
 #include "kube/auto/messages.h"
 
 #define ID "\"id\":\"auto-0123456789ab-01234567\""
+#define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
 static void test_report(void **state)
 {
     static const char text[] =
         "{\"state\":\"not-saved\",\"serial\":2," ID ",\"nodeClass\":\"x86-64-v3\",\"uid\":\"u\","
-        "\"container\":\"c1\",\"version\":3,\"bytes\":5000000000,"
+        "\"container\":\"c1\",\"version\":3,\"bytes\":5000000000,\"digest\":\"" DIGEST "\","
         "\"problem\":{\"code\":\"a\",\"message\":\"b\"},\"outdated\":1,"
         "\"whyOutdated\":{\"code\":\"c\",\"message\":\"d\"}}";
     CLEANUP(free_ptr) char *again = NULL;
@@ -40,6 +41,20 @@ static void test_answer(void **state)
     assert_false(auto_answer_parse(text, "another", &answer));
     assert_true(auto_answer_parse(text, "u", &answer));
     assert_int_equal(answer.action, AUTO_RESTORE);
+    again = auto_answer_format(&answer, "u");
+    assert_string_equal(again, text);
+}
+
+static void test_answer_with_digest(void **state)
+{
+    static const char text[] = "{\"action\":\"restore\",\"serial\":2,\"uid\":\"u\",\"version\":3,"
+                               "\"digest\":\"" DIGEST "\",\"coldSeconds\":51}";
+    CLEANUP(free_ptr) char *again = NULL;
+    struct auto_answer answer;
+
+    (void)state;
+    assert_true(auto_answer_parse(text, "u", &answer));
+    assert_int_equal(answer.cold_seconds, 51);
     again = auto_answer_format(&answer, "u");
     assert_string_equal(again, text);
 }
@@ -98,6 +113,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_report),
         cmocka_unit_test(test_answer),
+        cmocka_unit_test(test_answer_with_digest),
         cmocka_unit_test(test_invalid_messages),
         cmocka_unit_test(test_long_message_is_cut_between_characters),
         cmocka_unit_test(test_outdated_codes),
