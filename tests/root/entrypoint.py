@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """restore-entrypoint as process 1, in a pod whose other containers put pipes where it looks for files: it
 still starts its command in time, and still ends when it is asked to."""
+import ctypes
+import errno
 import fcntl
 import os
 import pathlib
 import re
 import shutil
 import signal
+import struct
 import subprocess
 import time
 
@@ -192,3 +195,51 @@ def test_other_options_of_cuda_checkpoint(folder):
         done = launch(folder, *words)
         equal((done.returncode, done.stdout, done.stderr.count("\n")), (2, "", 1), done.stderr)
         contains(done.stderr, "cuda-checkpoint --launch-job")
+
+
+IO_URING_SETUP, SECCOMP = 425, 317
+RET_KILL, RET_EPERM, RET_ALLOW = 0x80000000, 0x50001, 0x7fff0000
+TRIES_IO_URING = f"""
+import ctypes
+libc = ctypes.CDLL(None, use_errno=True)
+libc.syscall({IO_URING_SETUP}, 1, None)
+print("errno", ctypes.get_errno(), "no_new_privs", libc.prctl(39, 0, 0, 0, 0))
+"""
+USER = ["--reuid=1000", "--regid=1000", "--clear-groups"]
+
+
+def apply_profile(call, action):
+    """A seccomp profile, as a runtime applies it, with one rule."""
+    code = ctypes.create_string_buffer(struct.pack("HBBI" * 4, 0x20, 0, 0, 0, 0x15, 0, 1, call,
+                                                   6, 0, 0, action, 6, 0, 0, RET_ALLOW))
+    equal(ctypes.CDLL(None).prctl(22, 2, struct.pack("HP", 4, ctypes.addressof(code))), 0, "PR_SET_SECCOMP")
+
+
+@needs_root
+@pytest.mark.parametrize("rights, variables, rule, error, no_new_privs", [
+    pytest.param([], "", None, errno.ENOSYS, 0, id="privileged"),
+    pytest.param(["--bounding-set=-sys_admin"], "", None, errno.ENOSYS, 1, id="root"),
+    pytest.param([*USER, "--no-new-privs"], "", None, errno.ENOSYS, 1, id="restricted"),
+    pytest.param(USER, "UV_USE_IO_URING=0\n", None, errno.ENOSYS, 1, id="an engine of a user"),
+    pytest.param(USER, "", None, errno.EFAULT, 0, id="a user who may need sudo"),
+    pytest.param(USER, "UV_USE_IO_URING=0\n", (IO_URING_SETUP, RET_EPERM), errno.EPERM, 0, id="blocked already"),
+    pytest.param([], "", (SECCOMP, RET_KILL), errno.EFAULT, 0, id="a profile that kills for seccomp")])
+def test_io_uring_of_a_source(folder, rights, variables, rule, error, no_new_privs):
+    """A source runs without io_uring where that does no harm, and starts in any case"""
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.syscall(IO_URING_SETUP, 1, None) < 0 and ctypes.get_errno() != errno.EFAULT:
+        raise Skip("this machine has no io_uring")
+    entrypoint = shutil.copy(program("src/programs/entrypoint/restore-entrypoint"), folder)
+    folder.chmod(0o777)
+    with open(folder / "log", "w", encoding="utf-8") as output:
+        running = subprocess.Popen(
+            ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "setpriv", *rights, entrypoint, "--",
+             "/usr/bin/python3", "-c", TRIES_IO_URING], env={"SNAPSHOT_CONTROL_DIR": str(folder)}, cwd=folder,
+            stdout=output, stderr=output, preexec_fn=rule and (lambda: apply_profile(*rule)))
+    wait_until(lambda: "waiting for a restore" in (folder / "log").read_text(), "the entry point to wait", PATIENCE)
+    (folder / "request").write_text(variables)
+    (folder / "request").rename(folder / ".start-source")
+    status, text = finish(running, folder / "log")
+    equal(status, 0, text)
+    contains(text, f"errno {error} no_new_privs {no_new_privs}")
+    equal("io_uring stays available" in text, error == errno.EFAULT, text)

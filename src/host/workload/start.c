@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <seccomp.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +18,7 @@
 #include "base/basic/installation.h"
 #include "base/basic/text.h"
 #include "base/proc/firewall.h"
+#include "base/proc/io-uring.h"
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
 
@@ -39,32 +39,6 @@ int stdio_parse(const char *name, enum stdio_kind *ret_kind)
         }
     }
     return -EINVAL;
-}
-
-/* Makes io_uring_setup(2) fail as on a kernel without io_uring, because CRIU can't save a process
- * that uses it. Libraries then fall back to other system calls. 32-bit system calls are not
- * filtered. */
-static int disable_io_uring(void)
-{
-    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
-    int r = filter ? 0 : -ENOMEM;
-
-    /* By default, libseccomp kills a 32-bit program at its first system call. */
-    if (r == 0)
-        r = seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_ALLOW);
-    /* With no_new_privs, which is also its default, setuid programs would not get their rights. */
-    if (r == 0)
-        r = seccomp_attr_set(filter, SCMP_FLTATR_CTL_NNP, 0);
-    /* Before Linux 5.16, a filter also slows the program down, because the processor no longer
-     * speculates. An older libseccomp can't prevent that. */
-    if (r == 0)
-        (void)seccomp_attr_set(filter, SCMP_FLTATR_CTL_SSB, 1);
-    if (r == 0)
-        r = seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(io_uring_setup), 0);
-    if (r == 0)
-        r = seccomp_load(filter);
-    seccomp_release(filter);
-    return r;
 }
 
 /* Opens files of the standard descriptors again. The new descriptors belong to the workload's own

@@ -36,6 +36,7 @@
 #include "programs/entrypoint/self-restore.h"
 #include "programs/entrypoint/settings.h"
 #include "programs/entrypoint/stale.h"
+#include "programs/entrypoint/without-io-uring.h"
 
 enum {
     LOOK_MSEC = 100,    /* the kernel does not notify of a new adopted child */
@@ -467,6 +468,7 @@ static int start_as_source(const struct entrypoint *self, char *variables)
     cold_start_clear_environment();
     cold_start_add_variables(variables);
     free(variables);
+    source_disable_io_uring();
     return start_for_checkpoint(self);
 }
 

@@ -2,7 +2,8 @@
 entrypoint_sources = files('adopted.c', 'cold-start.c', 'control.c', 'debug.c', 'decision.c',
   'gate.c', 'http-probe.c', 'own-probe.c',
   'gpu-library.c', 'launch-job.c', 'self-restore.c', 'json-scan.c', 'privileges.c', 'settings.c',
-  'shell-line.c', 'stale.c', '../../base/basic/child.c', '../../base/basic/clock.c', '../../base/basic/file.c',
+  'shell-line.c', 'stale.c', 'without-io-uring.c', '../../base/proc/io-uring.c',
+  '../../base/basic/child.c', '../../base/basic/clock.c', '../../base/basic/file.c',
   '../../base/basic/log.c', '../../base/basic/text.c')
 restore_entrypoint = executable('restore-entrypoint', 'main.c', entrypoint_sources,
   include_directories: source_dir, link_args: ['-static'],

@@ -60,9 +60,9 @@ static const char *find_cure(const char *code)
          "inspect ID` shows. If the relevant files are identical, give the pod the "
          "annotation " ANNOTATION_SKIP_COMPATIBILITY "=true."},
         {"io-uring-in-use",
-         "Give the pod a seccomp profile that blocks io_uring: that of the chart, or "
-         "RuntimeDefault "
-         "with CRI-O or with containerd 2.0 and newer. Most programs then use epoll."},
+         "With the label " LABEL_AUTO ", set allowPrivilegeEscalation: false in the container. "
+         "Give other pods a seccomp profile that blocks io_uring: that of the chart, or "
+         "RuntimeDefault with CRI-O or with containerd 2.0 and newer."},
     };
     const struct catalogue_entry *entry = catalogue_find(code);
 
