@@ -46,9 +46,10 @@ KEPT = "kept"
 class Cluster:
     """name: of the bed, one that nobody has by default; nodes: how many; containerd: "1.6", "1.7"
     or "2.1"; keep: it outlives this program; bin, images: folders of a kit, with which nothing is
-    fetched or built (default: STASIS_CLUSTER_BIN and STASIS_CLUSTER_IMAGES)."""
+    fetched or built (default: STASIS_CLUSTER_BIN and STASIS_CLUSTER_IMAGES); policies: with the
+    feature gate MutatingAdmissionPolicy."""
 
-    def __init__(self, name=None, nodes=2, containerd="1.6", keep=False, bin=None, images=None):
+    def __init__(self, name=None, nodes=2, containerd="1.6", keep=False, bin=None, images=None, policies=False):
         name = name or secrets.token_hex(4)
         if not re.fullmatch(r"[a-z0-9]{1,16}", name):
             raise Unavailable(f"{name} is no name of a cluster: up to 16 of a-z and 0-9")
@@ -56,7 +57,8 @@ class Cluster:
         self.name = f"stasis-{name}.cluster"
         self.directory = pathlib.Path(os.path.realpath(PARENT), self.name)
         self.options = {"nodes": nodes, "containerd": containerd, "bin": bin or os.environ.get(
-            "STASIS_CLUSTER_BIN"), "images": images or os.environ.get("STASIS_CLUSTER_IMAGES")}
+            "STASIS_CLUSTER_BIN"), "images": images or os.environ.get("STASIS_CLUSTER_IMAGES"),
+            "policies": policies}
         self.keep = keep
         self.owner = None
         self.prepare()
@@ -280,6 +282,14 @@ class Cluster:
     def start_api_server(self):
         self.control.start_api_server()
         self.control.wait_answers()
+
+    def enable_policies(self):
+        """Restarts the API server with the feature gate MutatingAdmissionPolicy, unless it has that."""
+        if not self.options.get("policies"):
+            self.options["policies"] = True
+            self.save()
+            self.stop_api_server()
+            self.start_api_server()
 
     def load(self, image, archive=None):
         """Has an image on all nodes: one of pictures.py by name, or that in an archive, which takes the

@@ -410,4 +410,4 @@ def run(cluster, report):
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run))
+    sys.exit(suite.main(__doc__, run, policies=True))

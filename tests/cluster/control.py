@@ -15,6 +15,9 @@ PORT = 6443
 URL = f"https://{ADDRESS}:{PORT}"
 SERVICES = "10.96.0.0/16"
 DNS = "10.96.0.10"
+# On by default from 1.36 on.
+POLICY_GATE = ["--feature-gates=MutatingAdmissionPolicy=true",
+               "--runtime-config=admissionregistration.k8s.io/v1beta1=true"]
 
 
 def node_address(number):
@@ -114,9 +117,7 @@ class Control(Host):
             f"--service-cluster-ip-range={SERVICES}", "--bind-address=0.0.0.0",
             f"--advertise-address={ADDRESS}", f"--external-hostname={ADDRESS}",
             "--allow-privileged=true", f"--audit-policy-file={policy}", f"--audit-log-path={self.audit_log}",
-            # On by default from 1.36 on.
-            "--feature-gates=MutatingAdmissionPolicy=true",
-            "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
+            *(POLICY_GATE if self.cluster.options.get("policies") else []),
             # Names of nodes are in no DNS; and the addresses of services are not routed here, so
             # that the webhooks of a service are called by the addresses of its pods.
             "--kubelet-preferred-address-types=InternalIP", "--enable-aggregator-routing=true")

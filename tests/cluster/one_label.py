@@ -22,6 +22,7 @@ import product  # noqa: E402
 import server_images  # noqa: E402
 import store_bench  # noqa: E402
 import suite  # noqa: E402
+import webhook  # noqa: E402
 from api import is_ready, wait_until  # noqa: E402
 from harness import contains, equal, expect  # noqa: E402
 from labelled import apply, expect_states, kubectl, log_of, name_of, report_of, scale, settled  # noqa: E402
@@ -49,7 +50,7 @@ def startup_probe_of(cluster, deployment):
 
 def install(bench, features=None, **auto):
     bench.install(features={"auto": {"enabled": True, **auto}, **(features or {})})
-    # A policy comes and goes some moments after its object.
+    # A policy or webhook comes and goes some moments after its object.
     made = with_label(servers.deployment("any", "any"))
     wait_until(lambda: bool(startup_probe_of(bench.cluster, made)) == auto.get("admission", True), "the policy")
 
@@ -255,22 +256,15 @@ def test_at_once(bench):
 
 
 def test_no_operator(bench):
-    """Without the operator, a pod starts cold and says why"""
+    """Without the operator, a pod that is prepared already starts cold and says why"""
     cluster = bench.cluster
-
-    def run_operators(count):
-        cluster.kubectl("scale", "--namespace", AGENT_NAMESPACE, "deployment/snapshot-operator", f"--replicas={count}")
-        wait_until(lambda: [is_ready(pod) for pod in cluster.list("pods", AGENT_NAMESPACE)
-                            if name_of(pod).startswith("snapshot-operator")] == [True] * count, "the operators")
-
-    count = cluster.get("deployment", "snapshot-operator", AGENT_NAMESPACE)["spec"]["replicas"]
-    run_operators(0)
-    with deployed(cluster, cuda_server(cluster, "alone")):
-        try:
+    shaped = servers.snapshotctl(cluster, "shape", cuda_server(cluster, "alone"), "--auto").stdout
+    with contextlib.ExitStack() as stack:
+        stack.callback(cluster.delete, "deployment", "alone", NAMESPACE)
+        with webhook.down(cluster):
+            cluster.apply(shaped, NAMESPACE)
             pod, = settled(cluster, "alone")
             labelled.expect_cold_start(cluster, pod, "operator-absent")
-        finally:
-            run_operators(count)
         snapshot_of(cluster, pod, coldStarts=1, reason="operator-absent")
         expect_states(cluster, scale(cluster, "alone", 2), "saved")
 
@@ -417,10 +411,27 @@ def test_examples(bench):
         equal(startup_probe_of(bench.cluster, deployment)["exec"]["command"][1:3], ["--probe", "http"], engine)
 
 
-def test_policy(bench):
-    """The admission policy prepares pods as `shape --auto` does"""
-    policy.Trial(lambda *words, **options: bench.cluster.kubectl(*words, **options).stdout, servers.SNAPSHOTCTL,
+def expect_same_pods(cluster):
+    policy.Trial(lambda *words, **options: cluster.kubectl(*words, **options).stdout, servers.SNAPSHOTCTL,
                  f"{product.AGENT}:test").expect_label()
+
+
+def admission_objects(cluster):
+    return cluster.kubectl("get", "mutatingwebhookconfigurations,mutatingadmissionpolicies", "--output=name").stdout
+
+
+def test_webhook(bench):
+    """The webhook prepares pods as `shape --auto` does"""
+    expect_same_pods(bench.cluster)
+
+
+def test_policy(bench):
+    """When the cluster has policies, an upgrade replaces the webhook with one, which prepares the same pods"""
+    bench.cluster.enable_policies()
+    install(bench)
+    equal(admission_objects(bench.cluster),
+          "mutatingadmissionpolicy.admissionregistration.k8s.io/stasis-snapshot-auto\n")
+    expect_same_pods(bench.cluster)
 
 
 def test_static_command(bench):
@@ -448,7 +459,7 @@ def test_removal(bench):
 
 
 def test_shape(bench):
-    """Without the admission policy, `shape --auto` prepares a Deployment. One that is not prepared just runs"""
+    """With auto.admission=false, `shape --auto` prepares a Deployment. One that is not prepared just runs"""
     cluster = bench.cluster
     install(bench, admission=False)
     with deployed(cluster, cuda_server(cluster, "plain")):
@@ -457,6 +468,7 @@ def test_shape(bench):
                   NAMESPACE)
     expect_source_and_copy(cluster, "shaped")
     cluster.delete("deployment", "shaped", NAMESPACE)
+    install(bench)
 
 
 def set_keys(bench, name):
@@ -543,15 +555,21 @@ def test_model(bench):
 
 def test_container_hooks(bench):
     """checkpointReadinessProbe and lifecycle.postRestore, of a SnapshotJob and of a stock pod's PodSnapshot"""
+    bench.cluster.enable_policies()
     install(bench, {"operator": {"enabled": True}, "admission": {"enabled": True}})
     container_hooks.check_all(bench.cluster)
 
 
-SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_policy]
-# The last ones change the chart's values. After the very last, the nodes are of different classes.
+SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook]
+# The last ones change the chart's values.
 LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,
         test_store_is_away, test_no_operator, test_no_agent, test_waits, test_killed_while_asleep,
-        test_keys, test_model, test_container_hooks, test_removal, test_shape, test_driver]
+        test_keys, test_model, test_removal, test_shape]
+SHORT += webhook.SHORT
+LONG += webhook.LONG
+# After these, the cluster has policies instead of the webhook, and then nodes of different classes.
+SHORT_END = [test_policy]
+LONG_END = [*SHORT_END, test_container_hooks, test_driver]
 
 
 def main():
@@ -567,7 +585,7 @@ def main():
             bench = store_bench.Bench(cluster, "s3", server)
             cluster.namespace(NAMESPACE)
             install(bench)
-            for test in LONG if long else SHORT:
+            for test in LONG + LONG_END if long else SHORT + SHORT_END:
                 report.run(test, bench)
             if report.failed:
                 print("# " + bench.agents.logs()[-20000:].replace("\n", "\n# "))

@@ -407,4 +407,4 @@ def run_all(cluster, report):
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run_all))
+    sys.exit(suite.main(__doc__, run_all, policies=True))

@@ -7,8 +7,9 @@ import product
 from report import Report
 
 
-def main(about, run):
-    """run(cluster, report) with the product's images loaded; returns the status to end with."""
+def main(about, run, policies=False):
+    """run(cluster, report) with the product's images loaded; returns the status to end with. policies: the
+    cluster needs MutatingAdmissionPolicy."""
     parser = argparse.ArgumentParser(description=about.splitlines()[0])
     parser.add_argument("--containerd", default="1.6")
     parser.add_argument("--images", help="a folder for images, to build them once for one source")
@@ -19,9 +20,12 @@ def main(about, run):
     try:
         with product.images(arguments.images) as images:
             if arguments.attach:
-                start(bed.Cluster.attach(arguments.attach), images, report, run)
+                cluster = bed.Cluster.attach(arguments.attach)
+                if policies:
+                    cluster.enable_policies()
+                start(cluster, images, report, run)
             else:
-                with bed.Cluster(containerd=arguments.containerd) as cluster:
+                with bed.Cluster(containerd=arguments.containerd, policies=policies) as cluster:
                     start(cluster, images, report, run)
     except bed.Unavailable as reason:
         print(f"1..0 # SKIP {reason}")

@@ -11,7 +11,7 @@ import tempfile
 # configuration, which is a text in one of them.
 AS_JSON = """
 {{- range $name := list "admission" "configmap" "crds" "daemonset" "dashboard" "operator" \
-  "podmonitor" "prometheusrule" "pvc" "rbac" "retention" "teams" "uninstall" }}
+  "podmonitor" "prometheusrule" "pvc" "rbac" "retention" "teams" "uninstall" "webhook" }}
 {{- range $text := splitList "\\n---\\n" (include (printf "%s/%s.yaml" $.Template.BasePath $name) $) }}
 {{- if trim $text }}
 {{- $object := fromYaml $text }}

@@ -95,7 +95,7 @@ class Bed:
         for path in (self.kit / "images").glob("*.tar"):
             (folder / path.name).symlink_to(path)
         self.write_image(folder / "gpu.tar")
-        self.cluster = clusters.Cluster(nodes=1, bin=str(self.kit / "bin"), images=str(folder))
+        self.cluster = clusters.Cluster(nodes=1, bin=str(self.kit / "bin"), images=str(folder), policies=True)
         self.cluster.up()
 
     def close(self):

@@ -54,6 +54,11 @@ test('sim-auto-cases',
     dependencies: [operator, basic, cmocka, loop, kube]),
   suite: ['sim', 'unit'], timeout: 120)
 
+test('sim-webhook',
+  executable('sim-webhook', 'sim-webhook.c', link_with: fake_server,
+    dependencies: [operator, basic, cmocka, loop, kube]),
+  suite: ['sim', 'unit'], timeout: 120)
+
 test('sim-pods',
   executable('sim-pods', 'test-pods.c', link_with: fake_server, dependencies: [basic, cmocka, loop, kube, pods]),
   suite: ['sim', 'unit'], timeout: 120)

@@ -189,3 +189,15 @@ true
 true
 {{- end -}}
 {{- end -}}
+
+{{- /* Whether the operator's webhook does that instead: "true" or "". */ -}}
+{{- define "stasis.auto-webhook" -}}
+{{- if and (include "stasis.auto" .) (not (include "stasis.policy-api" .)) (dig "admission" true .Values.auto) -}}
+true
+{{- end -}}
+{{- end -}}
+
+{{- /* The name of its MutatingWebhookConfiguration. */ -}}
+{{- define "stasis.webhook" -}}
+{{ .Release.Namespace }}-{{ include "stasis.fullname" . }}-auto
+{{- end -}}

@@ -1,5 +1,6 @@
 {{- $operator := include "stasis.operator-values" . | fromYaml -}}
 {{- $auto := include "stasis.auto" . -}}
+{{- $webhook := include "stasis.auto-webhook" . -}}
 {{- if or $operator.enabled $auto -}}
 {{- $name := include "stasis.operator" . -}}
 {{- $restricted := .Values.rbac.namespaceRestricted -}}
@@ -56,6 +57,12 @@ data:
     {{- if $auto }}
     auto:
       {{- pick .Values.auto "enabled" "keepUnused" "keepIdle" | toYaml | nindent 6 }}
+      {{- if $webhook }}
+      webhook:
+        name: {{ include "stasis.webhook" . }}
+        host: {{ $name }}.{{ .Release.Namespace }}.svc
+        agentImage: {{ include "stasis.image" . | quote }}
+      {{- end }}
     {{- end }}
     checkpoint:
       {{- toYaml $checkpoint | nindent 6 }}
@@ -286,6 +293,15 @@ spec:
           ports:
             - name: http
               containerPort: 8081
+          {{- if $webhook }}
+            - name: webhook
+              containerPort: 10250
+          # The API server calls a deleted pod until it has learned of that.
+          lifecycle:
+            preStop:
+              exec:
+                command: [/bin/sleep, "5"]
+          {{- end }}
           readinessProbe:
             httpGet:
               path: /readyz

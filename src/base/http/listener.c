@@ -20,6 +20,7 @@ struct http_listener {
     const char *error_code;
     const struct http_handler *handler;
     void *context;
+    const char *private_key, *certificate;
     struct MHD_Daemon *daemon;
     struct loop_source *source, *timer;
     struct http_connections connections;
@@ -42,8 +43,8 @@ int http_parse_address(const char *text, char **ret_host, int *ret_port)
     return 0;
 }
 
-int http_answer(struct MHD_Connection *connection, unsigned status, const char *content_type,
-                char *text)
+static int queue_answer(struct MHD_Connection *connection, unsigned status,
+                        const char *content_type, char *text, bool is_last)
 {
     struct MHD_Response *response =
         MHD_create_response_from_buffer(text ? strlen(text) : 0, text ? text : (char *)"",
@@ -53,9 +54,23 @@ int http_answer(struct MHD_Connection *connection, unsigned status, const char *
     if (!response)
         return -EIO;
     (void)MHD_add_response_header(response, "Content-Type", content_type);
+    if (is_last)
+        (void)MHD_add_response_header(response, "Connection", "close");
     queued = MHD_queue_response(connection, status, response);
     MHD_destroy_response(response);
     return queued == MHD_YES ? 0 : -EIO;
+}
+
+int http_answer(struct MHD_Connection *connection, unsigned status, const char *content_type,
+                char *text)
+{
+    return queue_answer(connection, status, content_type, text, false);
+}
+
+int http_answer_last(struct MHD_Connection *connection, unsigned status, const char *content_type,
+                     char *text)
+{
+    return queue_answer(connection, status, content_type, text, true);
 }
 
 /* Runs libmicrohttpd, and sets the timer for its next timeout. While connections are open, the
@@ -190,13 +205,22 @@ static int resolve_own_address(const char *host, int port, struct addrinfo **ret
 static struct MHD_Daemon *start_daemon(struct http_listener *server, const struct sockaddr *address)
 {
     unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME |
-                     (address->sa_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0);
+                     (address->sa_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0) |
+                     (server->private_key ? MHD_USE_TLS : 0);
+    struct MHD_OptionItem tls[] = {
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, (char *)server->private_key},
+        {MHD_OPTION_HTTPS_MEM_CERT, 0, (char *)server->certificate},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, (char *)"NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"},
+        {MHD_OPTION_END, 0, NULL}};
 
+    if (!server->private_key)
+        tls[0].option = MHD_OPTION_END;
     return MHD_start_daemon(flags, 0, NULL, NULL, on_request, server, MHD_OPTION_SOCK_ADDR, address,
                             MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_CONNECTIONS_MAXIMUM,
                             MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_SEC,
                             MHD_OPTION_NOTIFY_COMPLETED, on_completed, server,
-                            MHD_OPTION_NOTIFY_CONNECTION, on_connection, server, MHD_OPTION_END);
+                            MHD_OPTION_NOTIFY_CONNECTION, on_connection, server, MHD_OPTION_ARRAY,
+                            tls, MHD_OPTION_END);
 }
 
 static int server_listen(struct http_listener *server, const char *text, struct error *error)
@@ -242,6 +266,8 @@ int http_listener_new(const struct http_listener_options *options, struct http_l
     server->error_code = options->error_code;
     server->handler = options->handler;
     server->context = options->context;
+    server->private_key = options->private_key;
+    server->certificate = options->certificate;
     r = server_listen(server, options->address, error);
     if (r == 0)
         r = join_loop(server, error);

@@ -38,6 +38,7 @@ struct http_listener_options {
     const char *error_code; /* code of all errors, such as "agent-listen" */
     const struct http_handler *handler;
     void *context;
+    const char *private_key, *certificate; /* for TLS, in PEM; have to stay valid. NULL: no TLS */
 };
 
 /* Creates a server that accepts connections as soon as the loop runs. */
@@ -54,6 +55,10 @@ void http_listener_resume(struct http_listener *server, struct MHD_Connection *c
  * answer. Returns 0 or -EIO. */
 int http_answer(struct MHD_Connection *connection, unsigned status, const char *content_type,
                 char *text);
+
+/* The same, and closes the connection after the answer. */
+int http_answer_last(struct MHD_Connection *connection, unsigned status, const char *content_type,
+                     char *text);
 
 /* Parses "HOST:PORT", ":PORT" or "[IPV6]:PORT". `ret_host` is NULL for ":PORT", which means all
  * IPv4 and IPv6 addresses; the caller frees it. Returns 0 or -EINVAL. */

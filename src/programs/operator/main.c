@@ -21,6 +21,7 @@
 #include "programs/operator/pages.h"
 #include "programs/operator/settings.h"
 #include "programs/operator/snapshots.h"
+#include "programs/operator/webhook.h"
 
 /* Each controller has its own lease, so they may be active in different instances. */
 #define LEASE_NAME "snapshot-operator.nvidia.com"
@@ -52,6 +53,7 @@ struct snapshot_operator {
     struct graphs *graphs;            /* NULL: Dynamo's own operator handles them */
     struct snapshots *snapshots;      /* NULL: NVIDIA's own operator handles them */
     unsigned resigning;               /* number of controllers that are still stopping */
+    struct webhook *webhook;          /* NULL: a policy prepares pods, or nothing does */
     struct pages *pages;
     uint64_t troubles;
 };
@@ -155,10 +157,13 @@ static int start_operator(struct snapshot_operator *self, const struct operator_
         self->graphs = graphs_new(&environment, &lease, settings);
     if (settings->snapshots)
         self->snapshots = snapshots_new(&environment, &lease, settings);
+    if (settings->webhook_name)
+        r = webhook_new(&environment, settings, &self->webhook, error);
     pages.loop = self->loop;
     pages.checkpoints = self->checkpoints;
     pages.automatic = self->automatic;
-    if (pages.address)
+    pages.webhook = self->webhook;
+    if (r == 0 && pages.address)
         r = pages_new(&pages, &self->pages, error);
     if (r == 0)
         r = loop_add_signal(self->loop, SIGTERM, on_signal, self, NULL, error);
@@ -181,6 +186,7 @@ static int run_operator(const struct operator_settings *settings)
     }
     error_done(&error);
     pages_free(self.pages);
+    webhook_free(self.webhook);
     checkpoints_free(self.checkpoints);
     auto_snapshots_free(self.automatic);
     graphs_free(self.graphs);

@@ -1,4 +1,4 @@
-operator_dependencies = [basic, jansson, http_listener, kube, kube_auto, loop, pods, protocol]
+operator_dependencies = [basic, crypto, jansson, http_listener, kube, kube_auto, loop, pods, protocol]
 operator_lib = static_library('operator', 'auto-decide.c', 'auto-plan.c', 'auto-pod.c', 'auto-removal.c',
   'auto-snapshots.c', 'auto-status.c', 'changes.c', 'checkpoint-job.c', 'checkpoint-pod.c', 'checkpoint-removal.c',
   'checkpoint.c', 'checkpoints.c', 'component-defaults.c', 'component-volumes.c', 'component.c', 'conditions.c',
@@ -8,6 +8,7 @@ operator_lib = static_library('operator', 'auto-decide.c', 'auto-plan.c', 'auto-
   'pod-snapshot-hooks.c', 'pod-snapshot-source.c', 'pod-snapshot.c',
   'restore-from.c', 'settings.c', 'shared-memory.c', 'snapshot-job.c',
   'snapshot-removal.c', 'snapshots.c',
+  'webhook.c', 'webhook-bundle.c', 'webhook-key.c', 'webhook-review.c',
   include_directories: source_dir, dependencies: operator_dependencies)
 operator = declare_dependency(link_with: operator_lib, include_directories: source_dir,
   dependencies: operator_dependencies)

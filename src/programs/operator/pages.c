@@ -170,12 +170,17 @@ static int answer_text(struct page_request *request, unsigned status, const char
 static int answer_page(void *context)
 {
     struct page_request *request = context;
+    const struct webhook *webhook = request->pages->options.webhook;
     const char *path = request->path;
 
     if (!request->get)
         return answer_text(request, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed\n");
     if (text_equal(path, "/healthz"))
         return answer_text(request, MHD_HTTP_OK, "ok\n");
+    /* A ready replica gets reviews, and ends the wait of `helm install --wait`. */
+    if (text_equal(path, "/readyz") && webhook && !webhook_is_trusted(webhook))
+        return answer_text(request, MHD_HTTP_SERVICE_UNAVAILABLE,
+                           "the webhook's caBundle lacks the certificate\n");
     if (text_equal(path, "/readyz"))
         return is_ready(request->pages)
                    ? answer_text(request, MHD_HTTP_OK, "ok\n")

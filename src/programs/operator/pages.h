@@ -8,6 +8,7 @@
 #include "base/loop/loop.h"
 #include "programs/operator/auto-snapshots.h"
 #include "programs/operator/checkpoints.h"
+#include "programs/operator/webhook.h"
 
 struct pages;
 
@@ -16,7 +17,8 @@ struct pages_options {
     const char *address;                   /* "[HOST]:PORT" */
     const struct checkpoints *checkpoints; /* one of these two may be NULL */
     const struct auto_snapshots *automatic;
-    const uint64_t *troubles; /* the number of failures after which the operator tried again */
+    const struct webhook *webhook; /* may be NULL */
+    const uint64_t *troubles;      /* the number of failures after which the operator tried again */
 };
 
 /* "operator-listen" */

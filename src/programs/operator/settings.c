@@ -22,6 +22,9 @@ static const struct setting_key keys[] = {
     {"auto.enabled", SETTING_FLAG, AT(automatic), NULL},
     {"auto.keepUnused", SETTING_AGE, AT(keep_unused_sec), NULL},
     {"auto.keepIdle", SETTING_AGE, AT(keep_idle_sec), NULL},
+    {"auto.webhook.name", SETTING_TEXT, AT(webhook_name), NULL},
+    {"auto.webhook.host", SETTING_TEXT, AT(webhook_host), NULL},
+    {"auto.webhook.agentImage", SETTING_TEXT, AT(webhook_image), NULL},
     {"openshift.enabled", SETTING_FLAG, AT(openshift), NULL},
     {"checkpoint.enabled", SETTING_FLAG, AT(enabled), NULL},
     {"checkpoint.shareByIdentity", SETTING_FLAG, AT(share_by_identity), NULL},
@@ -84,6 +87,9 @@ static bool is_object_or_unset(const char *text)
 
 static int check_operator_settings(const struct operator_settings *settings, struct error *error)
 {
+    if (!settings->webhook_name != !settings->webhook_host ||
+        !settings->webhook_name != !settings->webhook_image)
+        return setting_refuse(&table, "auto.webhook", "it needs name, host and agentImage", error);
     if (!is_object_or_unset(settings->cleanup_pod))
         return setting_refuse(&table, "checkpoint.cleanupPod", "it must be an object in JSON",
                               error);
@@ -166,6 +172,9 @@ void operator_settings_done(struct operator_settings *settings)
     free(settings->seccomp_profile);
     free(settings->agent_image);
     free(settings->gpu_library_image);
+    free(settings->webhook_name);
+    free(settings->webhook_host);
+    free(settings->webhook_image);
     free(settings->s3_url);
     free(settings->oci_url);
     free(settings->claim);

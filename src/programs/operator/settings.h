@@ -27,6 +27,10 @@ struct operator_settings {
      * any case. */
     unsigned keep_unused_sec, keep_idle_sec;
 
+    /* The webhook: the name of its MutatingWebhookConfiguration, the DNS name of its Service, and
+     * the image with the entry point. All NULL: there is no webhook. */
+    char *webhook_name, *webhook_host, *webhook_image;
+
     enum storage_type storage_type;
     char *s3_url, *oci_url; /* that of `storage_type` is set */
 

@@ -1,4 +1,4 @@
-foreach name : ['auto', 'checkpoint', 'components', 'graph', 'settings']
+foreach name : ['auto', 'checkpoint', 'components', 'graph', 'review', 'settings']
   test('operator-' + name, executable('test-operator-' + name, 'test-' + name + '.c',
     dependencies: [operator, cmocka]), suite: 'unit')
 endforeach

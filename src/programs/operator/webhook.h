@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The mutating admission webhook, which prepares pods with LABEL_AUTO in clusters that have no
+ * MutatingAdmissionPolicy. Each replica of the operator serves it, with or without a lease. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "programs/operator/planner.h"
+#include "programs/operator/settings.h"
+
+struct webhook;
+
+/* `settings` have to stay valid. "operator-listen" */
+int webhook_new(const struct planner_environment *environment,
+                const struct operator_settings *settings, struct webhook **ret,
+                struct error *error);
+void webhook_free(struct webhook *webhook); /* accepts NULL */
+
+/* Whether the API server accepts the certificate of this replica. */
+bool webhook_is_trusted(const struct webhook *webhook);
