@@ -6,10 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/basic/cleanup.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
+#include "kube/pods/shape.h"
 
 static char *choose_container(const json_t *object)
 {
@@ -36,6 +38,16 @@ static bool is_collective(const json_t *object)
            kube_annotation(object, "batch.kubernetes.io/job-completion-index");
 }
 
+/* A policy can't say why it leaves a pod alone, and a webhook knows no uid for an event. */
+static char *find_refusal(const json_t *object)
+{
+    static const struct pod_shape shape = {.agent_image = "any"};
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    json_auto_t *copy = json_deep_copy(object);
+
+    return pod_shape_auto(copy, &shape, &error) < 0 ? text_copy(error.message) : NULL;
+}
+
 struct pod_auto *pod_auto_read(const json_t *object)
 {
     const char *label = kube_label(object, LABEL_AUTO);
@@ -45,6 +57,7 @@ struct pod_auto *pod_auto_read(const json_t *object)
         return NULL;
     automatic = allocate(sizeof *automatic);
     automatic->container = choose_container(object);
+    automatic->refusal = find_refusal(object);
     automatic->template = auto_template_of(object, automatic->container);
     automatic->collective = is_collective(object);
     (void)auto_report_parse(kube_annotation(object, ANNOTATION_AUTO_REPORT), kube_uid(object),
@@ -58,7 +71,9 @@ struct pod_auto *pod_auto_read(const json_t *object)
 
 void pod_auto_free(struct pod_auto *automatic)
 {
-    if (automatic)
-        free(automatic->container);
+    if (!automatic)
+        return;
+    free(automatic->container);
+    free(automatic->refusal);
     free(automatic);
 }

@@ -10,6 +10,7 @@
 
 struct pod_auto {
     char *container; /* its name; the pod may lack it */
+    char *refusal;   /* why the pod can't be prepared; NULL: it can */
     struct auto_template template;
     bool collective;           /* the pod works together with others */
     struct auto_report report; /* each with `serial` 0: none */

@@ -495,9 +495,11 @@ static int find_labelled_container(const struct pod *pod, struct pod_request *re
                                     .control = control_of(container)};
     if (!request->control)
         return error_set(error, "auto-not-shaped", 0,
-                         "Container '%s' runs without snapshots, because no admission policy has "
-                         "prepared it for the label " LABEL_AUTO,
-                         container->name);
+                         "The pod was not prepared, and runs without snapshots. %.400s",
+                         pod->automatic->refusal
+                             ? pod->automatic->refusal
+                             : "The operator's webhook was not reached when the pod was created, "
+                               "or no webhook or admission policy applied to it");
     r = check_paths(request, error);
     return r < 0 ? r : check_control(pod, request, error);
 }
