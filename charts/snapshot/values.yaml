@@ -82,6 +82,8 @@ daemonset:
     pullPolicy: IfNotPresent
   # trace, debug, info, warn or error
   snapshotLogLevel: info
+  # Further variables of the agent, as in a container
+  env: []
   imagePullSecrets: []
   # Of the agent alone, some 10 MiB: what it saves and restores runs beside it (docs/kubernetes.md).
   resources:
@@ -120,6 +122,8 @@ operator:
       memory: 32Mi
   nodeSelector: {}
   tolerations: []
+  # Further variables of the operator, and of the Jobs that delete snapshots and uninstall it
+  env: []
   crds:
     # false: they are there already. Those of somebody else are left alone anyway.
     install: true
@@ -187,8 +191,8 @@ admission:
 # (docs/one-label.md). This starts the operator, with the values below `operator`.
 auto:
   enabled: false
-  # A policy prepares these pods, if the cluster has MutatingAdmissionPolicy. Without it, manifests
-  # need `snapshotctl shape --auto`.
+  # A policy prepares these pods, or the operator's webhook if the cluster has no
+  # MutatingAdmissionPolicy. false: nothing does, and manifests need `snapshotctl shape --auto`.
   admission: true
   # A snapshot is deleted this long after the last use of its template.
   keepUnused: 24h
@@ -210,6 +214,8 @@ retention:
   except: []
   # true: the log of the Job says what would go
   dryRun: false
+  # Further variables of the Job
+  env: []
 
 metrics:
   # Annotations that Prometheus servers look for

@@ -160,6 +160,9 @@ spec:
             - name: STASIS_LIBNVML
               value: /run/gpu-libraries/libnvidia-ml.so.1
             {{- end }}
+            {{- with .Values.daemonset.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - name: http
               containerPort: {{ include "stasis.port" . }}

@@ -25,12 +25,17 @@
 {{- /* The claim here has the snapshots of all namespaces. */ -}}
 {{- $_ := set $cleanup "cleanupNamespace" .Release.Namespace -}}
 {{- end -}}
+{{- $container := dict "env" (default list $operator.env) -}}
 {{- if $storage.url -}}
 {{- /* They run here, where the credentials are, and have the agent's identity in the cloud. */ -}}
 {{- $access := include "stasis.store-access" (list . "none") | fromYaml -}}
 {{- $pod = merge $pod (dict "volumes" $access.volumes "serviceAccountName" (include "stasis.account" .) "automountServiceAccountToken" false) -}}
-{{- $cleanup = dict "cleanupNamespace" .Release.Namespace "cleanupContainer" (omit $access "volumes" | toJson) -}}
+{{- $cleanup = dict "cleanupNamespace" .Release.Namespace -}}
+{{- $container = set (omit $access "volumes") "env" (concat $access.env $container.env) -}}
 {{- $_ := set $checkpoint "storage" (dict "type" $storage.type $storage.type (dict "uri" $storage.url)) -}}
+{{- end -}}
+{{- if $container.env -}}
+{{- $_ := set $cleanup "cleanupContainer" (toJson $container) -}}
 {{- end -}}
 {{- $checkpoint = mergeOverwrite $cleanup (dict "cleanupImage" (include "stasis.image" .) "cleanupPod" (toJson $pod)) $checkpoint -}}
 {{- /* Pods that are saved or restored run beside an agent: its image is on their node. */ -}}
@@ -290,6 +295,9 @@ spec:
             # The image asks for GPUs, for the agent; this needs none.
             - name: NVIDIA_VISIBLE_DEVICES
               value: void
+            {{- with $operator.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - name: http
               containerPort: 8081

@@ -162,6 +162,9 @@ spec:
                   value: {{ quote $url }}
                 {{- toYaml $access.env | nindent 16 }}
                 {{- end }}
+                {{- with $rule.env }}
+                {{- toYaml . | nindent 16 }}
+                {{- end }}
               # Snapshots are root's.
               securityContext:
                 allowPrivilegeEscalation: false

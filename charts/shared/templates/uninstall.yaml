@@ -92,6 +92,9 @@ spec:
           env:
             - name: NVIDIA_VISIBLE_DEVICES
               value: void
+            {{- with $operator.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           securityContext:
             {{- include "stasis.operator-security" . | nindent 12 }}
           resources:
