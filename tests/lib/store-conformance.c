@@ -214,6 +214,17 @@ static void test_versions_are_reserved(void **state)
     check_list(store, NULL, "one@1 one@2 one@3 ");
 }
 
+static void test_used_versions_are_skipped(void **state)
+{
+    struct store *store = *state;
+
+    store_skip_versions(store, 4);
+    add_snapshot(store, "one", NULL);
+    store_skip_versions(store, 2);
+    add_snapshot(store, "one", NULL);
+    check_list(store, NULL, "one@5 one@6 ");
+}
+
 static void test_same_version_twice(void **state)
 {
     struct store *store = *state;
@@ -576,6 +587,15 @@ static void test_retention(void **state)
         assert_true(result.bytes >= PAGES_BYTES);
     gc_result_done(&result);
     check_list(store, NULL, "one@2 one@3! two@1 ");
+    /* A damaged version goes only when a newer one replaces it. */
+    options.with_damaged = true;
+    must(store_gc(store, &options, &result, &error), &error);
+    gc_result_done(&result);
+    check_list(store, NULL, "one@2 one@3! two@1 ");
+    add_snapshot(store, "one", NULL);
+    must(store_gc(store, &options, &result, &error), &error);
+    gc_result_done(&result);
+    check_list(store, NULL, "one@4 two@1 ");
 }
 
 static void test_hostile_names(void **state)
@@ -633,6 +653,7 @@ int store_conformance_run(const struct store_kind *tested)
         TEST(test_published_at_once),
         TEST(test_failed_commit),
         TEST(test_versions_are_reserved),
+        TEST(test_used_versions_are_skipped),
         TEST(test_same_version_twice),
         TEST(test_order),
         TEST(test_damaged),

@@ -225,8 +225,10 @@ static int slow_begin(struct store *store, const char *id, const char *version,
 {
     struct store_upload *inner;
     struct slow_upload *upload;
-    int r = directory_begin(inner_store(store), id, version, &inner, error);
+    int r;
 
+    store_skip_versions(inner_store(store), store->used_versions);
+    r = directory_begin(inner_store(store), id, version, &inner, error);
     if (r < 0)
         return r;
     upload = allocate(sizeof *upload);

@@ -240,6 +240,26 @@ def test_shared_objects_are_freed_with_their_last_snapshot(machine, make, minio)
     equal((items_of(last), last["bytes"] // MIB, store.objects(), store.tags()), ([("snapshot", "b")], 7, {}, []))
 
 
+def test_purge_frees_only_the_versions_that_it_names(machine, make, minio):
+    store = machine.use(minio.store())
+    layers = {}
+    for name, own in (("w", "a"), ("w", "b"), ("w", "c"), ("v", "d")):
+        tag = make(store, name, f"shared={4 * MIB}", f"{own}={3 * MIB}").replace("@", ".v")
+        layers[own] = {layer["digest"].removeprefix("sha256:") for layer in store.document(tag)["layers"]}
+    expect(layers["a"] & layers["c"], "a shared pack")
+    for reference in ("w@1", "w@2", "v@1"):
+        machine.call("delete", reference)
+    machine.call("gc", "--purge", "w@1")
+    equal(set(store.objects()), layers["b"] | layers["c"] | layers["d"])
+    machine.call("gc", "--purge", "w")
+    equal(set(store.objects()), layers["c"] | layers["d"])
+    check(machine.call("verify", "w")["sound"], "a sound snapshot")
+    equal(code_of(machine.start("gc", "--purge", "../w")), "snapshot-id")
+    # The operator's Job looks for these words, and tries again.
+    make(store, "dead", DIE="1")
+    contains(str(machine.call("gc", "--purge", "v")["notes"]), "Unused objects remain: 'dead' is being written")
+
+
 def test_a_registry_frees_the_space_itself(machine, make, registry):
     store = machine.use(registry.store())
     make(store, "w", f"only-here={3 * MIB}")
@@ -261,7 +281,7 @@ def test_what_keeps_orphans(machine, make, minio):
     put_tag(store, "unknown", [])
     result = machine.call("gc", "--grace", "0s")
     equal((items_of(result), len(store.objects())), ([("staging", "dead")], 1))
-    contains(str(result["notes"]), "the tag 'unknown'")
+    contains(str(result["notes"]), "Unused objects remain: the tag 'unknown'")
     minio.call("DELETE", store.path("_tags", "unknown"))
     result = machine.call("gc", "--grace", "0s")
     equal((items_of(result), result["bytes"], store.objects(), store.tags()), ([("objects", "")], 6, {}, []))

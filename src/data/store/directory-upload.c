@@ -56,11 +56,11 @@ static int open_versions(struct directory_upload *upload)
     return upload->versions < 0 ? upload->versions : 0;
 }
 
-static int next_version(int versions, uint64_t *ret_version)
+static int next_version(const struct directory_upload *upload, uint64_t *ret_version)
 {
     CLEANUP(name_list_done) struct name_list names = NAME_LIST_INIT;
-    uint64_t latest = 0;
-    int r = name_list_read(versions, &names);
+    uint64_t latest = upload->upload.store->used_versions;
+    int r = name_list_read(upload->versions, &names);
 
     if (r < 0)
         return r;
@@ -82,11 +82,12 @@ static int next_version(int versions, uint64_t *ret_version)
 }
 
 /* -EEXIST: the requested version already exists. */
-static int choose_version(int versions, const char *wanted, uint64_t *ret_version)
+static int choose_version(const struct directory_upload *upload, const char *wanted,
+                          uint64_t *ret_version)
 {
     if (!wanted)
-        return next_version(versions, ret_version);
-    if (faccessat(versions, wanted, F_OK, AT_SYMLINK_NOFOLLOW) == 0)
+        return next_version(upload, ret_version);
+    if (faccessat(upload->versions, wanted, F_OK, AT_SYMLINK_NOFOLLOW) == 0)
         return -EEXIST;
     return snapshot_version_parse(wanted, ret_version);
 }
@@ -95,7 +96,7 @@ static int create_staging(struct directory_upload *upload, const char *wanted)
 {
     struct scratch_name name;
     uint64_t version = 0;
-    int r = choose_version(upload->versions, wanted, &version);
+    int r = choose_version(upload, wanted, &version);
 
     if (r < 0)
         return r;

@@ -122,6 +122,8 @@ static void choose_versions(const struct snapshot_entry *versions, size_t count,
                              (entry->state == SNAPSHOT_COMPLETE ? 0 : locked);
         bool recent = newer < options->keep && options->by_count;
 
+        if (entry->state == SNAPSHOT_DAMAGED && !entry->orphaned)
+            chosen[i - 1] = options->with_damaged && options->by_count && !recent;
         if (entry->state != SNAPSHOT_COMPLETE && !entry->orphaned && !is_closed)
             continue;
         /* Only a snapshot that can be restored displaces another such one. One that is untrusted,

@@ -14,17 +14,22 @@ struct gc_options {
     const char *id; /* limits the collection to this id; NULL: all */
     bool by_count;  /* keep the `keep` newest complete versions of each id */
     unsigned keep;
-    bool by_age;               /* keep snapshots that are not older than `older_than` */
-    uint64_t older_than;       /* seconds */
-    bool by_size;              /* remove only as many as needed to occupy at most `maximum` */
-    uint64_t maximum;          /* bytes */
+    bool with_damaged;   /* `by_count` also removes damaged versions that are older than those */
+    bool by_age;         /* keep snapshots that are not older than `older_than` */
+    uint64_t older_than; /* seconds */
+    bool by_size;        /* remove only as many as needed to occupy at most `maximum` */
+    uint64_t maximum;    /* bytes */
     const char *const *except; /* ids whose snapshots are always kept */
     size_t except_count;
     const char *const *needed; /* ID@VERSION of snapshots that are always kept */
     size_t needed_count;
     bool has_grace;
     uint64_t grace; /* see gc_grace() */
-    bool dry_run;   /* list the items without removing them */
+    /* The deleted versions of this id have no readers, up to this number. So their objects go at
+     * once, and with them all that no version needs. NULL: none. */
+    const char *purged_id;
+    uint64_t purged_version;
+    bool dry_run; /* list the items without removing them */
 };
 
 /* Returns for how many seconds an object store keeps deleted versions for their readers, and
@@ -66,7 +71,7 @@ const char *gc_kind_name(enum gc_kind kind);
 /*
  * Removes leftovers, and snapshots that no condition keeps. Without a condition (by_count, by_age,
  * by_size) all snapshots are kept. The condition on size applies last, to the snapshots that the
- * others would remove. Damaged and unsupported snapshots are always kept, and have to be deleted by
+ * others would remove. Damaged and unsupported snapshots are kept, and have to be deleted by
  * name. Locked and untrusted ones are not. An item that can't be removed does not stop the
  * collection. The caller releases the result with gc_result_done().
  */

@@ -2,6 +2,7 @@
 /* The object store: removes the tags that have expired, and then the objects that no tag needs. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "data/store/directory.h"
@@ -39,6 +40,12 @@ static bool has_version_of(const struct tag_list *tags, const char *id)
     return false;
 }
 
+static bool is_purged(const struct gc_options *options, const struct artifact *trash)
+{
+    return options->purged_id && text_equal(trash->id, options->purged_id) && trash->version &&
+           strtoull(trash->version, NULL, 10) <= options->purged_version;
+}
+
 static bool has_expired(const struct collection *collection, const struct tag *tag)
 {
     const struct artifact *artifact = &tag->artifact;
@@ -48,7 +55,8 @@ static bool has_expired(const struct collection *collection, const struct tag *t
     case KIND_SWEEP:
         return !tag_is_live(tag, collection->now);
     case KIND_TRASH:
-        return is_past(collection, tag, gc_grace(collection->options));
+        return is_past(collection, tag, gc_grace(collection->options)) ||
+               is_purged(collection->options, artifact);
     case KIND_BOARD:
         return is_past(collection, tag, BOARD_SECONDS) &&
                !(artifact->id && has_version_of(&collection->tags, artifact->id));
@@ -240,8 +248,9 @@ static int free_objects(struct collection *collection, struct error *error)
             collection->result->note = text_format(
                 "The registry frees %s when it collects its own garbage [objects-remain]", bytes);
     } else if (!options->id || collection->trash.count > 0) {
-        r = object_sweep(collection->store, &collection->tags, gc_grace(options), options->dry_run,
-                         &sweep, error);
+        r = object_sweep(collection->store, &collection->tags,
+                         options->purged_id ? 0 : gc_grace(options), options->dry_run, &sweep,
+                         error);
     }
     if (sweep.obstacle)
         collection->result->note =

@@ -205,6 +205,8 @@ static int reserve_next(struct reservation *reservation, struct numbers *numbers
             numbers->published > numbers->reserved ? numbers->published : numbers->reserved;
         int r;
 
+        if (highest < reservation->store->store.used_versions)
+            highest = reservation->store->store.used_versions;
         if (highest >= INT64_MAX)
             return error_set(error, "snapshot-write", EOVERFLOW, "'%s' has no version left",
                              reservation->id);

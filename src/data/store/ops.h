@@ -200,6 +200,7 @@ struct store {
     char *scratch; /* see store_options */
     bool is_directory;
     bool shares_nothing;                      /* see store_options */
+    uint64_t used_versions;                   /* see store_skip_versions() */
     unsigned wait_seconds;                    /* see store_limit_wait() */
     const struct transfer_counters *counters; /* NULL until an object store has sent a request */
     struct cache *cache;                      /* see store_cache() */

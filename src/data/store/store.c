@@ -191,6 +191,11 @@ void store_limit_wait(struct store *store, unsigned seconds)
     store->wait_seconds = seconds;
 }
 
+void store_skip_versions(struct store *store, uint64_t used)
+{
+    store->used_versions = used;
+}
+
 struct cache *store_cache(const struct store *store)
 {
     return store->cache;

@@ -98,6 +98,10 @@ void store_limit_wait(struct store *store, unsigned seconds);
 
 enum { STORE_GLANCE_SECONDS = 2 };
 
+/* From now on, a new version without a given number gets a higher one than `used`. For a caller
+ * that knows of versions which the store has lost. */
+void store_skip_versions(struct store *store, uint64_t used);
+
 /* Frees the store, after all its snapshots and writers were freed. `store` may be NULL. */
 void store_free(struct store *store);
 

@@ -7,6 +7,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
+#include "data/format/layout.h"
 #include "data/store/gc.h"
 #include "data/store/store.h"
 #include "host/records/workloads.h"
@@ -147,6 +148,18 @@ static int read_saved_workloads(const char *state, json_t **ret_saved, struct er
     return r;
 }
 
+/* The caller frees the id. */
+static int read_purged(const char *reference, char **ret_id, uint64_t *ret_version,
+                       struct error *error)
+{
+    CLEANUP(free_ptr) char *version = NULL;
+    int r = snapshot_reference_parse(reference, ret_id, &version, error);
+
+    if (r == 0)
+        *ret_version = version ? strtoull(version, NULL, 10) : UINT64_MAX;
+    return r;
+}
+
 int command_gc(const struct invocation *invocation, struct error *error)
 {
     struct gc_options options = read_options(invocation);
@@ -155,14 +168,19 @@ int command_gc(const struct invocation *invocation, struct error *error)
     CLEANUP(free_ptr) const char **except = NULL;
     CLEANUP(free_ptr) const char **needed = NULL;
     json_auto_t *ids = NULL, *saved = NULL;
+    CLEANUP(free_ptr) char *purged_id = NULL;
+    const char *purged = option_text(invocation, "purge");
     const char *const *names;
     size_t given;
     int r = invocation_open_store(invocation, &store, error);
 
-    if (r == 0 && options.has_grace && store_directory(store))
+    if (r == 0 && (options.has_grace || purged) && store_directory(store))
         return error_set(error, "usage", 0,
-                         "--grace is only for object stores, and '%s' is a directory",
-                         store_name(store));
+                         "--%s is only for object stores, and '%s' is a directory",
+                         purged ? "purge" : "grace", store_name(store));
+    if (r == 0 && purged)
+        r = read_purged(purged, &purged_id, &options.purged_version, error);
+    options.purged_id = purged_id;
     /* If it is unknown which snapshots are still needed, nothing may be deleted. */
     if (r == 0)
         r = cluster_read_references(option_text(invocation, "used-in"), &ids, error);

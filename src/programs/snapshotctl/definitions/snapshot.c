@@ -277,6 +277,13 @@ static const struct option_definition gc_options[] = {
              "copy does not send again what has arrived. Use 0s only if no machine reads from the "
              "store.",
      .example = "snapshotctl gc --grace 30m"},
+    {.name = "purge",
+     .value = "ID[@VERSION]",
+     .type = VALUE_TEXT,
+     .help = "In an object store, free the deleted versions of this snapshot now",
+     .more = "With a version, only those up to it. No machine may be restoring them. Other deleted "
+             "snapshots stay for the time of --grace.",
+     .example = "snapshotctl gc --purge llama@2"},
     {.name = "dry-run",
      .type = VALUE_FLAG,
      .help = "Show what would be deleted, and delete nothing",
