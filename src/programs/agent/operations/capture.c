@@ -19,6 +19,7 @@
 #include "data/store/board.h"
 #include "data/store/gc.h"
 #include "data/store/store.h"
+#include "kube/auto/messages.h"
 #include "kube/client/object.h"
 #include "operations/capture/capture.h"
 #include "operations/restore/rehearsal.h"
@@ -72,6 +73,7 @@ static void remove_older(struct operation *operation)
     struct gc_options options = {
         .id = operation->order->id,
         .by_count = true,
+        .with_damaged = operation->order->starts_source,
         .keep = operation->order->starts_source ? 1 : operation->settings->keep_versions};
     struct gc_result result = GC_RESULT_INIT;
     struct error error = ERROR_INIT;
@@ -86,7 +88,8 @@ static void remove_older(struct operation *operation)
             operation_note(operation, "'%s' was not removed: %s", result.items[i].path,
                            result.items[i].problem);
     }
-    if (gc_result_is_freed_later(&result))
+    /* With the label this is routine, and the operator has the objects removed. */
+    if (gc_result_is_freed_later(&result) && !operation->order->starts_source)
         operation_note(operation, "%s", STORE_FREED_LATER_NOTE);
     gc_result_done(&result);
     error_done(&error);
@@ -233,6 +236,18 @@ static int capture_despite_probes(struct operation *operation, struct capture_re
     }
 }
 
+/* The operator remembers the numbers of versions that have left the store. */
+static void skip_used_versions(const struct operation *operation)
+{
+    struct auto_answer answer;
+
+    if (operation->order->starts_source &&
+        auto_answer_parse(kube_annotation(operation->pod, ANNOTATION_AUTO_ANSWER),
+                          kube_uid(operation->pod), &answer) &&
+        answer.action == AUTO_SAVE && answer.version > 0)
+        store_skip_versions(operation->store, answer.version - 1);
+}
+
 static int capture_container(struct operation *operation, struct error *error)
 {
     json_t *facts = container_facts(&operation->container);
@@ -240,6 +255,7 @@ static int capture_container(struct operation *operation, struct error *error)
     struct capture_result result = {0};
     int r;
 
+    skip_used_versions(operation);
     /* A restored program has the arguments and variables of its own source. */
     if (operation_runs_copy(operation))
         request.hooks.arguments = request.hooks.environment = NULL;

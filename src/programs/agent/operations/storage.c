@@ -200,15 +200,17 @@ static void limit_wait_for_store(const struct operation *operation)
         (void)setenv("STASIS_STORE_TIMEOUT", seconds, 1);
 }
 
-/* The new version would otherwise refer to the damaged pack, too, and be replaced in its turn. */
-static bool replaces_damaged_version(const struct operation *operation)
+/* The new version would otherwise keep packs of the one that it replaces. They may be damaged, or
+ * have the earlier contents of a Secret. */
+static bool replaces_tainted_version(const struct operation *operation)
 {
     struct auto_report report;
 
     return operation->order->starts_source &&
            auto_report_parse(kube_annotation(operation->pod, ANNOTATION_AUTO_REPORT),
                              kube_uid(operation->pod), &report) &&
-           text_equal(report.why_outdated.code, "snapshot-damaged");
+           (text_equal(report.why_outdated.code, "snapshot-damaged") ||
+            text_equal(report.why_outdated.code, "target-template"));
 }
 
 int operation_open_store(struct operation *operation, struct error *error)
@@ -217,7 +219,7 @@ int operation_open_store(struct operation *operation, struct error *error)
     const struct store_options options = {
         .scratch = settings->scratch_directory,
         .cache = settings->cache,
-        .shares_nothing = replaces_damaged_version(operation),
+        .shares_nothing = replaces_tainted_version(operation),
         .keys = settings->keys_directory,
         .needs_signature = true,
         .tenant = agent_settings_tenant(settings, operation->container.pod_namespace)};

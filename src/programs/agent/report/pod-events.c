@@ -244,11 +244,21 @@ void pod_events_record_start(struct kube_recorder *recorder, const struct pod *p
                  capture ? "CheckpointStarted" : "RestoreRequested", message);
 }
 
+/* A rollout or a drain deletes pods with the label at any moment. What fails then needs no cure. */
+static bool is_leaving(const struct pod *pod)
+{
+    return pod && pod->automatic && pod->deleted;
+}
+
 /* For problems that did not fail an operation. */
 static void record_warning(struct kube_recorder *recorder, const struct pod *pod,
                            enum request_kind kind, const char *message)
 {
-    record_event(recorder, pod, KUBE_EVENT_WARNING,
+    /* The label is also for other programs, and saves them anew after each change. */
+    bool routine =
+        is_leaving(pod) || (pod && pod->automatic && text_ends_with(message, "[engine-not-found]"));
+
+    record_event(recorder, pod, routine ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING,
                  kind == REQUEST_CAPTURE ? "CheckpointWarning" : "RestoreWarning", message);
 }
 
@@ -273,7 +283,12 @@ void pod_events_record_end(struct kube_recorder *recorder, const struct agent_se
     const json_t *note;
     size_t i;
 
-    if (pod_events_is_outdated(pod, kind, result))
+    if (!ok && is_leaving(pod))
+        record_event(recorder, pod, KUBE_EVENT_NORMAL, "SnapshotCancelled",
+                     kind == REQUEST_CAPTURE
+                         ? "The pod was deleted before it was saved; a later pod is saved"
+                         : "The pod was deleted before it was restored");
+    else if (pod_events_is_outdated(pod, kind, result))
         record_event(recorder, pod, KUBE_EVENT_NORMAL, "SnapshotOutdated", message);
     else
         record_event(recorder, pod, ok ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING, reasons[kind][ok],
@@ -288,7 +303,8 @@ void pod_events_record_prefetch(struct kube_recorder *recorder,
 {
     bool ok = json_is_true(json_object_get(result, "ok"));
     CLEANUP(free_ptr) char *message = prefetch_text(settings, pod, result);
+    bool routine = ok || is_leaving(pod) || pod_events_is_outdated(pod, REQUEST_RESTORE, result);
 
-    record_event(recorder, pod, ok ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING,
+    record_event(recorder, pod, routine ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING,
                  ok ? "SnapshotInMemory" : "SnapshotNotInMemory", message);
 }
