@@ -16,6 +16,7 @@ sys.dont_write_bytecode = True
 import servers  # noqa: E402  (before all that it makes to be found)
 import agent_faults  # noqa: E402
 import container_hooks  # noqa: E402
+import label_status  # noqa: E402
 import labelled  # noqa: E402
 import policy  # noqa: E402
 import product  # noqa: E402
@@ -560,10 +561,10 @@ def test_container_hooks(bench):
     container_hooks.check_all(bench.cluster)
 
 
-SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook]
+SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook, *label_status.SHORT]
 # The last ones change the chart's values.
 LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,
-        test_store_is_away, test_no_operator, test_no_agent, test_waits, test_killed_while_asleep,
+        test_store_is_away, test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.LONG,
         test_keys, test_model, test_removal, test_shape]
 SHORT += webhook.SHORT
 LONG += webhook.LONG

@@ -106,9 +106,9 @@ static void add_pod(struct cluster *cluster, unsigned number, const char *node)
                                 "web", "uid", "u", "controller", 1, "spec", "nodeName", node));
 }
 
-static void report(struct cluster *cluster, unsigned number, const char *id, enum auto_state state)
+static void send_report(struct cluster *cluster, unsigned number, const char *id,
+                        struct auto_report message)
 {
-    struct auto_report message = {.serial = 1, .state = state, .version = 1};
     CLEANUP(free_ptr) char *text = NULL;
 
     if (!find_pod(cluster, number))
@@ -118,6 +118,13 @@ static void report(struct cluster *cluster, unsigned number, const char *id, enu
     fake_server_merge(
         cluster->server, PODS, kube_name(find_pod(cluster, number)),
         json_pack("{s{s{ss}}}", "metadata", "annotations", ANNOTATION_AUTO_REPORT, text));
+}
+
+static void report(struct cluster *cluster, unsigned number, const char *id, enum auto_state state)
+{
+    send_report(
+        cluster, number, id,
+        (struct auto_report){.serial = 1, .state = state, .version = state >= AUTO_RESTORED});
 }
 
 /* -1: no answer. */
@@ -146,6 +153,21 @@ static unsigned count_events(const struct cluster *cluster, const char *reason)
             count += (unsigned)kube_number(event, "count");
     }
     return count;
+}
+
+/* Returns what the last Job has for an argument, after it has made that complete. */
+static const char *complete_job(struct cluster *cluster)
+{
+    size_t last = fake_server_count(cluster->server, JOBS) - 1;
+    const json_t *containers;
+
+    fake_server_merge(
+        cluster->server, JOBS, kube_name(fake_server_object(cluster->server, JOBS, last)),
+        json_pack("{s{s[{ss ss}]}}", "status", "conditions", "type", "Complete", "status", "True"));
+    run_msec(cluster, 5000);
+    containers = kube_get(fake_server_object(cluster->server, JOBS, last), "spec", "template",
+                          "spec", "containers");
+    return json_string_value(json_array_get(kube_get(json_array_get(containers, 0), "command"), 4));
 }
 
 static void save_first_pod(struct cluster *cluster)
@@ -283,14 +305,102 @@ static void test_deletion_waits_for_the_source(void **state)
     assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
     report(cluster, 0, ID, AUTO_SAVED);
     run_msec(cluster, 1000);
-    fake_server_merge(
-        cluster->server, JOBS, kube_name(fake_server_object(cluster->server, JOBS, 0)),
-        json_pack("{s{s[{ss ss}]}}", "status", "conditions", "type", "Complete", "status", "True"));
-    run_msec(cluster, 5000);
+    assert_string_equal(complete_job(cluster), ID);
     assert_string_equal(kube_text(object_of(cluster), "status", "state"), "Pending");
     report(cluster, 2, ID, AUTO_WAITING);
     run_msec(cluster, 1000);
     assert_int_equal(action_of(cluster, 2), AUTO_SAVE);
+}
+
+static void test_missing_agent_shows_in_the_object(void **state)
+{
+    struct cluster *cluster = *state;
+
+    save_first_pod(cluster);
+    add_pod(cluster, 1, "bare");
+    run_msec(cluster, 29000);
+    assert_true(kube_condition_is_true(object_of(cluster), "Ready"));
+    run_msec(cluster, 2000);
+    assert_false(kube_condition_is_true(object_of(cluster), "Ready"));
+    assert_string_equal(kube_text(object_of(cluster), "status", "reason"), "auto-no-agent");
+    fake_server_put(cluster->server, PODS, "p1", NULL);
+    run_msec(cluster, 11000);
+    assert_true(kube_condition_is_true(object_of(cluster), "Ready"));
+    assert_null(kube_text(object_of(cluster), "status", "reason"));
+}
+
+/* Pod 1 keeps restoring version 1, while pod 2 replaces it. */
+static void replace_first_version(struct cluster *cluster)
+{
+    save_first_pod(cluster);
+    report(cluster, 1, ID, AUTO_WAITING);
+    run_msec(cluster, 1000);
+    report(cluster, 1, ID, AUTO_RESTORING);
+    send_report(cluster, 2, ID,
+                (struct auto_report){.serial = 1, .state = AUTO_WAITING, .outdated = 1});
+    run_msec(cluster, 1000);
+    send_report(cluster, 2, ID,
+                (struct auto_report){.serial = 1, .state = AUTO_SAVED, .version = 2});
+    run_msec(cluster, 600000);
+    assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
+}
+
+static void test_purge_waits_for_readers(void **state)
+{
+    struct cluster *cluster = *state;
+
+    replace_first_version(cluster);
+    report(cluster, 1, ID, AUTO_RESTORED);
+    run_msec(cluster, 1000);
+    assert_string_equal(complete_job(cluster), ID "@1");
+    assert_int_equal(kube_number(object_of(cluster), "status", "snapshot", "purgedUpTo"), 1);
+    fake_server_put(cluster->server, JOBS, kube_name(fake_server_object(cluster->server, JOBS, 0)),
+                    NULL);
+    report(cluster, 3, ID, AUTO_WAITING);
+    run_msec(cluster, 600000);
+    assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
+    /* A deletion waits, too. */
+    fake_server_delete(cluster->server, OBJECTS, ID);
+    run_msec(cluster, 600000);
+    assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
+    report(cluster, 3, ID, AUTO_RESTORED);
+    run_msec(cluster, 1000);
+    assert_string_equal(complete_job(cluster), ID);
+}
+
+static void test_purge_outlasts_a_lost_agent_and_a_failure(void **state)
+{
+    struct cluster *cluster = *state;
+    CLEANUP(free_ptr) char *name = NULL;
+
+    replace_first_version(cluster);
+    run_msec(cluster, 3010000);
+    assert_int_equal(fake_server_count(cluster->server, JOBS), 1);
+    name = text_copy(kube_name(fake_server_object(cluster->server, JOBS, 0)));
+    fake_server_merge(
+        cluster->server, JOBS, name,
+        json_pack("{s{s[{ss ss}]}}", "status", "conditions", "type", "Failed", "status", "True"));
+    run_msec(cluster, 5000);
+    assert_int_equal(count_events(cluster, "CheckpointCleanupFailed"), 1);
+    fake_server_put(cluster->server, JOBS, name, NULL);
+    run_msec(cluster, 31000);
+    assert_string_equal(complete_job(cluster), ID "@1");
+}
+
+static void test_numbers_outlive_the_object(void **state)
+{
+    struct cluster *cluster = *state;
+
+    replace_first_version(cluster);
+    fake_server_put(cluster->server, PODS, "p1", NULL);
+    fake_server_put(cluster->server, PODS, "p2", NULL); /* the only one that knows of version 2 */
+    fake_server_delete(cluster->server, OBJECTS, ID);
+    run_msec(cluster, 1000);
+    assert_string_equal(complete_job(cluster), ID);
+    report(cluster, 3, ID, AUTO_WAITING);
+    run_msec(cluster, 1000);
+    assert_int_equal(kube_number(object_of(cluster), "status", "saves"), 1);
+    assert_int_equal(kube_number(object_of(cluster), "status", "source", "version"), 3);
 }
 
 int main(void)
@@ -302,6 +412,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_other_names_are_ignored, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unknown_owner_keeps_it_until_idle, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_deletion_waits_for_the_source, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_missing_agent_shows_in_the_object, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_purge_waits_for_readers, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_purge_outlasts_a_lost_agent_and_a_failure, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_numbers_outlive_the_object, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

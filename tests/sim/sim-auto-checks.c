@@ -62,10 +62,28 @@ void check_only_source(const struct replica *pod)
     }
 }
 
-void check_save(const struct replica *pod)
+void check_save(const struct replica *pod, uint64_t version)
 {
-    pod->stored->stray = may_be_dismissed(pod) || pod->deleted;
-    must(pod->world, !pod->stored->job_created || pod->stored->stray);
+    struct stored *stored = pod->stored;
+
+    stored->stray = may_be_dismissed(pod) || pod->deleted;
+    must(pod->world, !stored->job_created || stored->stray);
+    if (stored->stray)
+        return;
+    must(pod->world, version > stored->highest);
+    stored->highest = version;
+}
+
+/* No restore loses its objects. */
+void check_purge(struct world *world, const struct stored *stored, uint64_t version)
+{
+    for (size_t i = 0; i < world->pod_count; i++) {
+        const struct replica *pod = &world->pods[i];
+
+        if (pod->stored == stored && pod->reads && pod->reads <= version)
+            must(world, pod->gone || pod->program != PROGRAM_WAITS ||
+                            !text_equal(pod->worked_on, pod->container));
+    }
 }
 
 static void check_pod_change(struct world *world, const json_t *object)
@@ -83,6 +101,8 @@ static void check_pod_change(struct world *world, const json_t *object)
     if (!auto_answer_parse(kube_annotation(object, ANNOTATION_AUTO_ANSWER), uid, &answer))
         return;
     must(world, answer.action != AUTO_SAVE || answer.serial <= pod->chosen_serial);
+    if (answer.action == AUTO_SAVE)
+        pod->lowest_version = answer.version;
     totals.waited += answer.action == AUTO_WAIT;
 }
 
@@ -116,6 +136,23 @@ static void check_expiry(struct world *world, const struct stored *stored)
     totals.expired++;
 }
 
+/* Ready is true only without a reason, and its time changes only with it. */
+static void check_conditions(struct world *world, struct stored *stored, const json_t *object,
+                             const struct auto_status *status)
+{
+    if (!kube_get(object, "status"))
+        return;
+    must(world,
+         status->ready.is_true == (text_equal(kube_text(object, "status", "state"), "Ready") &&
+                                   !kube_text(object, "status", "reason")));
+    if (stored->ready.since_usec && stored->ready.is_true == status->ready.is_true)
+        must(world, status->ready.since_usec == stored->ready.since_usec);
+    else
+        must(world,
+             status->ready.since_usec && status->ready.since_usec >= stored->ready.since_usec);
+    stored->ready = status->ready;
+}
+
 static void check_object_change(struct world *world, const json_t *object, bool deleted)
 {
     struct stored *stored = stored_find(world, kube_name(object));
@@ -125,6 +162,7 @@ static void check_object_change(struct world *world, const json_t *object, bool 
     must(world, stored != NULL);
     auto_status_read(object, &status);
     check_sums(world, stored, &status);
+    check_conditions(world, stored, object, &status);
     if (!status.unused_usec && status.owner_count > 0 && !status.removing)
         stored->used_usec = world->clock.now_usec;
     if (status.removing && !stored->removing && !stored->by_hand)
@@ -139,7 +177,8 @@ static void check_object_change(struct world *world, const json_t *object, bool 
     if (deleted) {
         must(world, stored->version == 0 || stored->stray);
         stored->life++;
-        stored->sum = stored->used_usec = 0;
+        stored->sum = stored->used_usec = stored->highest = 0;
+        stored->ready = (struct auto_condition){0};
         stored->by_hand = stored->removing = stored->job_created = false;
     }
 }
@@ -188,6 +227,8 @@ void check_end(struct world *world)
         must(world, !*status.source.pod && !status.removing && status.entry_count == 0);
         must(world, workload || !object);
         must(world, object || stored->version == 0 || stored->stray);
+        must(world,
+             stored->trash == 0 || stored->stray || stored->version != status.version.number);
         totals.kept_at_zero += workload && workload->replicas == 0 && stored->version > 0;
     }
 }

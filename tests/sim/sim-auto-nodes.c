@@ -34,6 +34,8 @@ static void operation_began(const struct order *order, void *context)
     check_order(pod, order);
     (void)snprintf(pod->worked_on, sizeof pod->worked_on, "%s",
                    order->container_id ? order->container_id : pod->container);
+    if (!order->starts_source && strtoull(order->version, NULL, 10) == pod->stored->version)
+        pod->reads = pod->stored->version;
     if (order->starts_source && has_container(pod) && pod->program == PROGRAM_WAITS) {
         pod->program = PROGRAM_SOURCE;
         check_only_source(pod);
@@ -49,6 +51,8 @@ static json_t *save_source(struct replica *pod)
 {
     struct world *world = pod->world;
     struct stored *stored = pod->stored;
+    uint64_t version =
+        stored->version < pod->lowest_version ? pod->lowest_version : stored->version + 1;
 
     if (pod->program != PROGRAM_SOURCE)
         return final_failure("target-started");
@@ -56,9 +60,11 @@ static json_t *save_source(struct replica *pod)
         totals.not_saved++;
         return final_failure("criu-failed");
     }
-    check_save(pod);
+    check_save(pod, version);
     totals.saved++;
-    stored->version++;
+    if (stored->version > stored->trash)
+        stored->trash = stored->version;
+    stored->version = version;
     stored->secret = pod->secret;
     stored->poisoned = happens(world, world->poisoned_saves);
     return json_pack("{sb so si}", "ok", 1, "snapshot",
@@ -129,6 +135,7 @@ static void operation_ended(const struct order *order, const json_t *result, voi
         (pod->program == PROGRAM_SOURCE || (pod->program == PROGRAM_WAITS && failed)))
         replica_serve(pod, PROGRAM_COLD);
     pod->worked_on[0] = '\0';
+    pod->reads = 0;
     replica_keep_waiting(pod);
 }
 

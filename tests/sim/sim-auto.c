@@ -8,14 +8,18 @@
  * as if both had the lease.
  *
  * Always true: no pod gets a snapshot of another template or class, none waits for long, an id has
- * one source, nothing is saved into an id that is being removed, and no result is counted twice.
- * When all is calm: new pods are restored, unused objects go, and used ones stay.
+ * one source, nothing is saved into an id that is being removed, no number is used twice, no
+ * restore loses its objects, and no result is counted twice. When all is calm: new pods are
+ * restored, the condition Ready shows that, replaced versions and unused objects go, and used ones
+ * stay.
  */
 #include "sim-auto.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/basic/cleanup.h"
 #include "base/basic/log.h"
 #include "base/basic/text.h"
 
@@ -79,18 +83,27 @@ static void run_cleanup_jobs(struct loop_source *source, uint64_t now_usec, void
     for (size_t i = 0; (job = fake_server_object(world->server, JOBS_PATH, i)); i++) {
         const json_t *container =
             json_array_get(kube_get(job, "spec", "template", "spec", "containers"), 0);
-        struct stored *stored = stored_find(
-            world, json_string_value(json_array_get(kube_get(container, "command"), 4)));
+        const char *reference =
+            json_string_value(json_array_get(kube_get(container, "command"), 4));
+        const char *at = strchr(reference, '@');
+        CLEANUP(free_ptr) char *id = text_format("%.*s", (int)strcspn(reference, "@"), reference);
+        struct stored *stored = stored_find(world, id);
+        uint64_t version = at ? strtoull(at + 1, NULL, 10) : UINT64_MAX;
 
         if (kube_get(job, "status"))
             continue;
-        must(world, stored && stored->removing);
-        if (!stored->job_created) {
+        must(world, stored && (at || stored->removing));
+        if (!at && !stored->job_created) {
             stored->job_created = true;
             loop_timer_set(source, now_usec + random_below(world, 8 * SECOND));
             continue;
         }
-        stored->version = 0;
+        check_purge(world, stored, version);
+        totals.purged += at && stored->trash;
+        if (!at)
+            stored->version = 0;
+        if (stored->trash <= version)
+            stored->trash = 0;
         fake_server_merge(world->server, JOBS_PATH, kube_name(job),
                           json_pack("{s{s[{ss ss}]}}", "status", "conditions", "type", "Complete",
                                     "status", "True"));
@@ -114,7 +127,7 @@ static void act_on_workload(struct world *world)
         &world->pods[world->pod_count - 1 -
                      random_below(world, world->pod_count < 4 ? (uint32_t)world->pod_count : 4)];
 
-    switch (random_below(world, 14)) {
+    switch (random_below(world, 15)) {
     case 0:
         workload_roll_out(world, workload);
         break;
@@ -137,6 +150,10 @@ static void act_on_workload(struct world *world)
     case 10:
         if (world->id_count > 0)
             delete_object_by_hand(world);
+        break;
+    case 11: /* somebody empties the bucket */
+        if (pod->stored)
+            pod->stored->version = pod->stored->trash = 0;
         break;
     default:
         workload->replicas = random_below(world, MOST_REPLICAS + 1);
@@ -217,6 +234,7 @@ static void check_new_pods_are_restored(struct world *world)
         pod = replica_add(world, workload, node);
         let_time_pass(world, MINUTE);
         restored = pod->program == PROGRAM_RESTORED;
+        must(world, !restored || pod->stored->ready.is_true);
         replica_delete(pod);
     }
     must(world, restored);
@@ -296,8 +314,8 @@ int main(int count, char **arguments)
     status = worlds_main(count, arguments, run_world);
     (void)printf(
         "%u saves, %u failed; %u restores, %u outdated, %u failed canaries; %u waits for a "
-        "save; %u expired, %u kept without replicas\n",
+        "save; %u expired, %u kept without replicas; %u purged\n",
         totals.saved, totals.not_saved, totals.restored, totals.outdated, totals.canaries,
-        totals.waited, totals.expired, totals.kept_at_zero);
+        totals.waited, totals.expired, totals.kept_at_zero, totals.purged);
     return status;
 }

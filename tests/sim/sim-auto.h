@@ -54,10 +54,12 @@ struct replica {
     bool deleted, gone;
     struct loop_source *timer;
     uint64_t started_usec; /* of its container */
+    uint64_t reads;        /* the version that its operation is restoring; 0: none */
     char worked_on[40];    /* the container of the operation that runs; "": none */
 
     /* What the API server has seen. */
     struct stored *stored;        /* of its id */
+    uint64_t lowest_version;      /* of the last answer that it is to be saved */
     uint64_t chosen_usec;         /* when the object named it as source */
     unsigned chosen_serial;       /* 0: never */
     unsigned counted_by[SERIALS]; /* `life` of the object that has counted each result */
@@ -68,12 +70,15 @@ struct stored {
     char id[AUTO_NAME_MAXIMUM];
     unsigned template, class; /* of the first pod that has reported it */
     uint64_t version;         /* 0: none */
+    uint64_t trash;           /* the highest deleted version whose objects are left; 0: none */
     unsigned secret;
     bool poisoned; /* its copies fail the canary */
     bool stray;    /* a source that had lost its role has written it */
 
     unsigned life; /* rises when the object is deleted */
     bool by_hand, removing, job_created;
+    uint64_t highest; /* of the versions that sources of this object have saved */
+    struct auto_condition ready;
     uint64_t sum;       /* of restores and cold starts */
     uint64_t used_usec; /* when the operator last knew of a pod */
 };
@@ -103,7 +108,7 @@ struct world {
 
 /* Of all worlds, to show that they reach each case. */
 extern struct totals {
-    unsigned saved, not_saved, restored, outdated, canaries, waited, expired, kept_at_zero;
+    unsigned saved, not_saved, restored, outdated, canaries, waited, expired, kept_at_zero, purged;
 } totals;
 
 uint32_t random_below(struct world *world, uint32_t limit);
@@ -130,5 +135,6 @@ struct stored *stored_find(struct world *world, const char *id);
 fake_observer check_change;
 void check_order(struct replica *pod, const struct order *order);
 void check_only_source(const struct replica *pod);
-void check_save(const struct replica *pod);
+void check_save(const struct replica *pod, uint64_t version);
+void check_purge(struct world *world, const struct stored *stored, uint64_t version);
 void check_end(struct world *world);

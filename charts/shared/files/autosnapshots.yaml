@@ -30,6 +30,10 @@ spec:
         - {name: Size, type: string, jsonPath: .status.snapshot.size}
         - {name: Restores, type: integer, jsonPath: .status.restores}
         - {name: Cold, type: integer, jsonPath: .status.coldStarts}
+        - {name: Cold-Sec, type: integer, jsonPath: .status.coldSeconds}
+        - {name: Restore-Sec, type: integer, jsonPath: .status.restoreSeconds}
+        - {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
+        - {name: Since, type: date, jsonPath: '.status.conditions[?(@.type=="Ready")].lastTransitionTime'}
         - {name: Reason, type: string, jsonPath: .status.reason}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
         - {name: Version, type: integer, jsonPath: .status.snapshot.version, priority: 1}
@@ -69,6 +73,23 @@ spec:
                 state:
                   type: string
                   description: Pending, Starting, Saving, Ready, Outdated, Failed, Skipped or Removing.
+                conditions:
+                  type: array
+                  description: Ready (new pods are restored) and Saved (there is a usable version).
+                  items:
+                    type: object
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                        format: date-time
+                      reason:
+                        type: string
+                      message:
+                        type: string
                 workload:
                   type: string
                   description: The workload that last began to use the snapshot.
@@ -79,13 +100,29 @@ spec:
                   type: integer
                   format: int64
                   description: Containers that were not restored, including those that were saved.
+                coldSeconds:
+                  type: integer
+                  format: int64
+                  description: From the start of the last source's program until its save began.
+                restoreSeconds:
+                  type: integer
+                  format: int64
+                  description: From the start of the last restored container until its pod was Ready.
+                restoreMeasuredAt:
+                  type: string
+                  format: date-time
+                  description: The start of that container.
+                lastVersion:
+                  type: integer
+                  format: int64
+                  description: The highest number that a version has had or may have got.
                 saves:
                   type: integer
                   format: int64
                   description: How often a pod was chosen to be saved.
                 reason:
                   type: string
-                  description: The code of the last problem or cold start, for `snapshotctl explain`.
+                  description: The code of what keeps pods from being restored, for `snapshotctl explain`.
                 message:
                   type: string
                 failures:
@@ -96,6 +133,11 @@ spec:
                   type: string
                   format: date-time
                   description: No pod is saved before this time.
+                triedRevisions:
+                  type: array
+                  description: Up to 16 revisions of workloads that have had their attempt, and wait for retryAt.
+                  items:
+                    type: string
                 skipped:
                   type: boolean
                   description: The replicas differ from each other, so this one is not saved.
@@ -115,6 +157,13 @@ spec:
                       format: int64
                     size:
                       type: string
+                    digest:
+                      type: string
+                      description: The identity of its contents, for agents.
+                    purgedUpTo:
+                      type: integer
+                      format: int64
+                      description: The versions up to this one have left the object store.
                     savedAt:
                       type: string
                       format: date-time
@@ -145,6 +194,10 @@ spec:
                     serial:
                       type: integer
                       format: int64
+                    version:
+                      type: integer
+                      format: int64
+                      description: The lowest number that its version may get.
                     stage:
                       type: string
                       description: Chosen, Starting or Saving.

@@ -3,12 +3,14 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 
-#define MINUTE_USEC ((int64_t)60 * 1000000)
+#define SECOND_USEC ((int64_t)1000000)
+#define MINUTE_USEC (60 * SECOND_USEC)
 #define BACKOFF_MOST_USEC (360 * MINUTE_USEC)
 /* How long the agent of a source may be silent: before it begins, and in each later state. */
 #define BEGIN_USEC (2 * MINUTE_USEC)
@@ -17,6 +19,8 @@
 #define WAITABLE_USEC (5 * MINUTE_USEC)
 /* How long a node on which restores keep failing gets no snapshot. */
 #define BAD_NODE_USEC (60 * MINUTE_USEC)
+/* A pod without an id is deleted unnoticed, so the status is checked this often. */
+#define WITHOUT_AGENT_USEC (10 * SECOND_USEC)
 
 __attribute__((format(printf, 2, 3))) static struct auto_problem
 format_problem(const char *code, const char *format, ...)
@@ -65,7 +69,36 @@ static void back_off(struct auto_status *status, int64_t from_usec)
         status->retry_usec = from_usec + (pause < BACKOFF_MOST_USEC ? pause : BACKOFF_MOST_USEC);
 }
 
-/* The numbers of versions start again at 1 when a snapshot was deleted. So if a pod has waited for
+/* Returns false unless the owner has one template for each revision. Each Job of a CronJob would
+ * otherwise count as a correction. */
+static bool name_revision(const struct auto_owner *owner, char ret_name[AUTO_REVISION_SIZE])
+{
+    (void)snprintf(ret_name, AUTO_REVISION_SIZE, "%s/%.63s", owner->uid, owner->revision);
+    return *owner->revision || text_equal(owner->kind, "ReplicaSet");
+}
+
+/* The id ignores parts of a template that may cure a failure, such as its memory limit. So each
+ * revision has one attempt that does not wait. */
+static bool is_untried(const struct auto_status *status, const struct auto_pod *pod)
+{
+    char revision[AUTO_REVISION_SIZE];
+
+    if (!name_revision(&pod->owner, revision))
+        return false;
+    for (size_t i = 0; i < status->tried_count; i++) {
+        if (text_equal(status->tried[i], revision))
+            return false;
+    }
+    return status->tried_count < AUTO_REVISIONS;
+}
+
+static bool must_back_off(const struct auto_status *status, const struct auto_pod *pod,
+                          int64_t now_usec)
+{
+    return now_usec < status->retry_usec && !is_untried(status, pod);
+}
+
+/* Earlier agents start again at version 1 when a snapshot was deleted. So if a pod has waited for
  * a save, the version that it found outdated may be another one than the present one. */
 static bool finds_outdated(const struct auto_status *status, const struct auto_pod *pod)
 {
@@ -98,13 +131,25 @@ static void fail_source(struct auto_status *status, const struct auto_facts *fac
     status->source = (struct auto_source){0};
 }
 
+/* Times have whole seconds, and 0 means that nothing was measured. */
+static unsigned seconds_between(int64_t from_usec, int64_t to_usec)
+{
+    return to_usec - from_usec > SECOND_USEC ? (unsigned)((to_usec - from_usec) / SECOND_USEC) : 1;
+}
+
 static void accept_version(struct auto_status *status, const struct auto_facts *facts,
                            const struct auto_pod *pod)
 {
     CLEANUP(free_ptr) char *size = text_bytes(pod->report.bytes);
 
+    /* The save was too short to be seen, or no operator ran. */
+    if (status->source.state != AUTO_SAVING)
+        status->cold_seconds = seconds_between(status->source.since_usec,
+                                               pod->ready_usec ? pod->ready_usec : facts->now_usec);
     status->version = (struct auto_version){
         .number = pod->report.version, .bytes = pod->report.bytes, .saved_usec = facts->now_usec};
+    AUTO_COPY(status->version.digest, pod->report.digest);
+    status->reason = (struct auto_problem){0};
     status->source = (struct auto_source){0};
     record_auto_event(facts, KUBE_EVENT_NORMAL, "Saved",
                       "Pod %s was saved as version %" PRIu64 " (%s)", pod->name,
@@ -131,6 +176,8 @@ static int64_t watch_source(struct auto_status *status, const struct auto_facts 
     enum auto_state state = pod->report.state;
 
     if (state != source->state && (state == AUTO_STARTING || state == AUTO_SAVING)) {
+        if (state == AUTO_SAVING)
+            status->cold_seconds = seconds_between(source->since_usec, facts->now_usec);
         source->state = state;
         source->since_usec = facts->now_usec;
     }
@@ -199,6 +246,7 @@ static void note_restore(struct auto_status *status, const struct auto_pod *pod)
 
     if (version->witness_count == 0 && !version->outdated) {
         status->failures = 0;
+        status->tried_count = 0;
         status->retry_usec = 0;
     }
     if (version->witness_count == 0 || (version->witness_count < AUTO_WITNESSES &&
@@ -208,8 +256,10 @@ static void note_restore(struct auto_status *status, const struct auto_pod *pod)
     }
     version->fault_count = 0;
     version->fault_usec = 0;
-    if (!*status->source.pod)
-        version->outdated = false;
+    if (*status->source.pod)
+        return;
+    version->outdated = false;
+    status->reason = (struct auto_problem){0};
 }
 
 static void note_fault(struct auto_status *status, const struct auto_facts *facts,
@@ -234,19 +284,25 @@ static void note_fault(struct auto_status *status, const struct auto_facts *fact
     back_off(status, facts->now_usec);
 }
 
-/* The reasons that the operator gives follow from earlier ones, and must not hide them. */
-static void note_reason(struct auto_status *status, const struct auto_problem *problem)
+/* Whether a cold start shows a problem that later pods will have, too. The reasons that the
+ * operator gives follow from the status. A failed save or an earlier version says nothing about
+ * the present one. */
+static bool shows_trouble(const struct auto_status *status, const struct auto_pod *pod)
 {
-    static const char *const consequences[] = {"auto-other-source", "auto-backoff", "auto-bad-node",
-                                               "auto-removing"};
+    static const char *const consequences[] = {"auto-other-source", "auto-wait-timeout",
+                                               "auto-backoff",      "auto-bad-node",
+                                               "auto-removing",     "auto-templates-differ"};
+    const struct auto_report *report = &pod->report;
 
-    for (size_t i = 0; *status->reason.code && i < sizeof consequences / sizeof *consequences;
-         i++) {
-        if (text_equal(problem->code, consequences[i]))
-            return;
+    for (size_t i = 0; i < sizeof consequences / sizeof *consequences; i++) {
+        if (text_equal(report->problem.code, consequences[i]))
+            return false;
     }
-    if (*problem->code)
-        status->reason = *problem;
+    if (auto_version_is_usable(&status->version) &&
+        (report->state == AUTO_NOT_SAVED ||
+         (report->version > 0 && report->version != status->version.number)))
+        return false;
+    return *report->problem.code != '\0';
 }
 
 static void count_result(struct auto_status *status, const struct auto_facts *facts,
@@ -267,7 +323,11 @@ static void count_result(struct auto_status *status, const struct auto_facts *fa
     }
     status->cold_starts++;
     AUTO_COPY(entry->code, *report->problem.code ? report->problem.code : "auto-source");
-    note_reason(status, &report->problem);
+    /* A rollout or a drain may have ended the work. */
+    if (pod->killed_usec)
+        return;
+    if (shows_trouble(status, pod))
+        status->reason = report->problem;
     if (report->state != AUTO_NOT_RESTORED)
         return;
     record_auto_event(facts, KUBE_EVENT_WARNING, "RestoreFailed", "Pod %s starts cold: %s [%s]",
@@ -313,20 +373,60 @@ static void drop_entries(struct auto_status *status, const struct auto_facts *fa
 }
 
 /* The cache may show a result without its mark although its entry is gone, so each is read anew. */
-static void count_results(struct auto_status *status, const struct auto_facts *facts)
+static void count_results(struct auto_status *status, const struct auto_facts *facts, bool restored)
 {
     size_t room = AUTO_ENTRIES - status->entry_count;
 
     for (size_t i = 0; i < facts->pod_count && room > 0; i++) {
         const struct auto_pod *pod = facts->pods[i];
 
-        if (!needs_counting(status, pod))
+        if ((pod->report.state == AUTO_RESTORED) != restored || !needs_counting(status, pod))
             continue;
         room--;
         pod = current_pod(facts, pod->name, pod->uid);
         if (pod && needs_counting(status, pod))
             count_result(status, facts, pod);
     }
+}
+
+/* Each container is measured once, because a pod may stop being ready and become so again. One that
+ * has started before the save has waited for it. */
+static void measure_restore(struct auto_status *status, const struct auto_pod *pod)
+{
+    if (pod->report.state != AUTO_RESTORED || pod->started_usec <= status->measured_usec ||
+        pod->started_usec < status->version.saved_usec || pod->ready_usec < pod->started_usec ||
+        pod->ready_usec > pod->started_usec + WORK_USEC)
+        return;
+    status->restore_seconds = seconds_between(pod->started_usec, pod->ready_usec);
+    status->measured_usec = pod->started_usec;
+}
+
+/* Pods remember the numbers that an earlier object of this name has given out. */
+static void note_used_versions(struct auto_status *status, const struct auto_facts *facts)
+{
+    if (status->version.number > status->last_version &&
+        status->version.number <= AUTO_VERSION_MAXIMUM)
+        status->last_version = status->version.number;
+    for (size_t i = 0; i < facts->pod_count; i++) {
+        uint64_t highest = auto_pod_highest_version(facts->pods[i]);
+
+        if (highest > status->last_version)
+            status->last_version = highest;
+    }
+}
+
+/* Returns when to look again, or 0. */
+static int64_t note_missing_agent(struct auto_status *status, const struct auto_facts *facts)
+{
+    const struct auto_pod *pod = facts->without_agent;
+
+    if (*status->reason.code && !text_equal(status->reason.code, "auto-no-agent"))
+        return 0;
+    status->reason =
+        pod ? format_problem("auto-no-agent", "No agent on node %s has reported about pod %s",
+                             pod->node, pod->name)
+            : (struct auto_problem){0};
+    return pod ? facts->now_usec + WITHOUT_AGENT_USEC : 0;
 }
 
 static bool is_same_owner(const struct auto_owner *a, const struct auto_owner *b)
@@ -395,6 +495,8 @@ static void note_lone_template(struct auto_status *status, const struct auto_fac
 
         show_problem(status, facts, "Skipped", &problem);
     }
+    if (status->skipped && !skipped)
+        status->reason = (struct auto_problem){0};
     status->skipped = skipped;
 }
 
@@ -423,10 +525,15 @@ static void choose_source(struct auto_status *status, const struct auto_facts *f
             continue;
         if (auto_version_is_usable(&status->version) && !status->version.outdated)
             note_outdated(status, facts, pod);
-        if (status->skipped || facts->now_usec < status->retry_usec)
-            return;
-        status->source = (struct auto_source){
-            .serial = pod->report.serial, .state = AUTO_WAITING, .since_usec = facts->now_usec};
+        if (status->skipped || must_back_off(status, pod, facts->now_usec))
+            continue;
+        if (is_untried(status, pod))
+            (void)name_revision(&pod->owner, status->tried[status->tried_count++]);
+        /* The number counts as used from now on, because the report of the save may get lost. */
+        status->source = (struct auto_source){.serial = pod->report.serial,
+                                              .version = ++status->last_version,
+                                              .state = AUTO_WAITING,
+                                              .since_usec = facts->now_usec};
         AUTO_COPY(status->source.pod, pod->name);
         AUTO_COPY(status->source.uid, pod->uid);
         status->saves++;
@@ -436,20 +543,33 @@ static void choose_source(struct auto_status *status, const struct auto_facts *f
     }
 }
 
-int64_t auto_decide_status(struct auto_status *status, const struct auto_facts *facts)
+static int64_t advance_status(struct auto_status *status, const struct auto_facts *facts)
 {
     int64_t due = *status->source.pod ? follow_source_pod(status, facts) : 0;
 
+    note_used_versions(status, facts);
     if (status->removing)
         return due;
     drop_entries(status, facts);
-    count_results(status, facts);
+    /* The order of new results is not known, and a success must not hide a failure. */
+    count_results(status, facts, true);
+    count_results(status, facts, false);
+    for (size_t i = 0; i < facts->pod_count; i++)
+        measure_restore(status, facts->pods[i]);
     note_use(status, facts);
     note_lone_template(status, facts);
     choose_source(status, facts);
     if (*status->source.pod)
         return due ? due : status->source.since_usec + BEGIN_USEC;
     return status->retry_usec > facts->now_usec ? status->retry_usec : 0;
+}
+
+int64_t auto_decide_status(struct auto_status *status, const struct auto_facts *facts)
+{
+    int64_t due = advance_status(status, facts), check = note_missing_agent(status, facts);
+
+    auto_status_date_conditions(status, facts->now_usec);
+    return due && (!check || due < check) ? due : check;
 }
 
 static bool answer_cold(struct auto_answer *answer, struct auto_problem reason)
@@ -482,7 +602,7 @@ static bool answer_without_version(const struct auto_status *status, const struc
         return answer_cold(answer, format_problem("auto-templates-differ",
                                                   "The replicas of %s differ from each other",
                                                   status->workload));
-    if (now_usec >= status->retry_usec)
+    if (!must_back_off(status, pod, now_usec))
         return false;
     retry = kube_time(status->retry_usec);
     return answer_cold(answer,
@@ -500,7 +620,8 @@ bool auto_decide_answer(const struct auto_status *status, const struct auto_pod 
     bool early = pod->reported && auto_pod_lives(pod) && pod->report.state == AUTO_SCHEDULED &&
                  !pod->answered && auto_status_phase(status) == AUTO_PHASE_READY;
 
-    *answer = (struct auto_answer){.serial = pod->report.serial};
+    *answer =
+        (struct auto_answer){.serial = pod->report.serial, .cold_seconds = status->cold_seconds};
     if (!waits && !early)
         return false;
     if (status->removing)
@@ -508,6 +629,7 @@ bool auto_decide_answer(const struct auto_status *status, const struct auto_pod 
                            auto_problem_of("auto-removing", "The snapshot is being deleted"));
     if (text_equal(status->source.uid, pod->uid) && status->source.serial == pod->report.serial) {
         answer->action = AUTO_SAVE;
+        answer->version = status->source.version;
         return true;
     }
     if (!can_be_restored(status, pod))
@@ -519,6 +641,7 @@ bool auto_decide_answer(const struct auto_status *status, const struct auto_pod 
                                                   AUTO_FAULTS, pod->node));
     answer->action = AUTO_RESTORE;
     answer->version = version->number;
+    AUTO_COPY(answer->digest, version->digest);
     return true;
 }
 

@@ -25,6 +25,8 @@ struct auto_facts {
     /* AutoSnapshots of the same revision and class of node that came before this one, and were
      * never restored. */
     size_t lone_siblings;
+    /* A pod of one of the owners that has no id, because its node has no agent; or NULL. */
+    const struct auto_pod *without_agent;
 
     /* Returns a pod as it was after the status was read, or NULL if it is gone. */
     const struct auto_pod *(*current)(const char *name, void *context);

@@ -139,8 +139,8 @@ void auto_snapshot_plan(struct plan *plan, struct auto_facts facts,
     if (plan_auto_status(plan, &status, facts) || *status.source.pod)
         return;
     if (status.removing)
-        auto_removal_plan(plan, &status, settings);
-    else if (status.unused_usec)
+        auto_removal_plan(plan, &status, &facts, settings);
+    else if (!auto_purge_plan(plan, &status, &facts, settings) && status.unused_usec)
         auto_expiry_plan(plan, &status, settings);
 }
 

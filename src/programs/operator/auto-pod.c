@@ -71,10 +71,34 @@ static void read_pod_life(const json_t *object, struct auto_pod *pod)
     pod->ended = text_equal(phase, "Succeeded") || text_equal(phase, "Failed");
 }
 
+/* Reads an annotation "UID/NUMBER". */
+static bool read_pod_mark(const json_t *object, const char *key, uint64_t *ret_number)
+{
+    const char *mark = kube_annotation(object, key);
+    CLEANUP(free_ptr) char *prefix = text_format("%s/", kube_uid(object));
+
+    return mark && text_starts_with(mark, prefix) &&
+           text_to_uint64(mark + strlen(prefix), ret_number) == 0;
+}
+
+static int64_t running_since(const json_t *object, const struct auto_report *report)
+{
+    size_t i;
+    json_t *container;
+
+    json_array_foreach(kube_get(object, "status", "containerStatuses"), i, container)
+    {
+        const char *url = kube_text(container, "containerID");
+        const char *slash = url ? strrchr(url, '/') : NULL;
+
+        if (slash && auto_report_has_container(report, slash + 1))
+            return auto_time_of(kube_text(container, "state", "running", "startedAt"));
+    }
+    return 0;
+}
+
 static void read_pod_messages(const json_t *object, struct auto_pod *pod)
 {
-    const char *mark = kube_annotation(object, ANNOTATION_AUTO_COUNTED);
-    CLEANUP(free_ptr) char *prefix = text_format("%s/", pod->uid);
     uint64_t serial = 0;
 
     pod->reported =
@@ -82,9 +106,10 @@ static void read_pod_messages(const json_t *object, struct auto_pod *pod)
     pod->answered = auto_answer_parse(kube_annotation(object, ANNOTATION_AUTO_ANSWER), pod->uid,
                                       &pod->answer) &&
                     pod->answer.serial == pod->report.serial;
-    pod->marked = mark && text_starts_with(mark, prefix) &&
-                  text_to_uint64(mark + strlen(prefix), &serial) == 0 && serial <= UINT_MAX;
+    pod->marked = read_pod_mark(object, ANNOTATION_AUTO_COUNTED, &serial) && serial <= UINT_MAX;
     pod->counted = pod->marked ? (unsigned)serial : 0;
+    (void)read_pod_mark(object, ANNOTATION_AUTO_LAST_VERSION, &pod->last_version);
+    pod->started_usec = running_since(object, &pod->report);
 }
 
 struct auto_pod *auto_pod_read(const json_t *object)
@@ -130,6 +155,19 @@ bool auto_pod_waits(const struct auto_pod *pod)
 bool auto_pod_has_new_result(const struct auto_pod *pod)
 {
     return pod->reported && pod->report.state >= AUTO_RESTORED && pod->report.serial > pod->counted;
+}
+
+uint64_t auto_pod_highest_version(const struct auto_pod *pod)
+{
+    const uint64_t shown[] = {pod->report.version, pod->report.outdated, pod->last_version,
+                              pod->answered ? pod->answer.version : 0};
+    uint64_t highest = 0;
+
+    for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
+        if (shown[i] > highest && shown[i] <= AUTO_VERSION_MAXIMUM)
+            highest = shown[i];
+    }
+    return highest;
 }
 
 int64_t auto_pod_report_deadline(const struct auto_pod *pod)

@@ -12,6 +12,12 @@
  * about a missing agent. Only the operator reads it. */
 #define ANNOTATION_AUTO_COUNTED "nvidia.com/snapshot-auto-counted"
 
+/* "UID/NUMBER": the highest version of an AutoSnapshot that was deleted while this pod ran. */
+#define ANNOTATION_AUTO_LAST_VERSION "nvidia.com/snapshot-auto-last-version"
+
+/* Users can write annotations, and must not be able to use up the numbers of versions. */
+enum { AUTO_VERSION_MAXIMUM = INT32_MAX };
+
 enum { KUBE_NAME_SIZE = 254 };
 
 /* The object that controls a pod. */
@@ -31,6 +37,7 @@ struct auto_pod {
     struct auto_owner owner;
 
     int64_t scheduled_usec; /* 0: it has no node */
+    int64_t started_usec;   /* of the container in the report; 0: it does not run */
     int64_t ready_usec;     /* 0: it is not ready */
     int64_t killed_usec;    /* the end of its grace period; 0: it is not deleted */
     bool ended;
@@ -41,6 +48,7 @@ struct auto_pod {
     struct auto_answer answer;
     bool marked; /* it has ANNOTATION_AUTO_COUNTED */
     unsigned counted;
+    uint64_t last_version; /* of ANNOTATION_AUTO_LAST_VERSION */
 };
 
 /* Returns NULL for NULL, and for a pod without the label. */
@@ -58,6 +66,9 @@ bool auto_pod_waits(const struct auto_pod *pod);
 
 /* Whether its report has a result that its annotation does not show as counted. */
 bool auto_pod_has_new_result(const struct auto_pod *pod);
+
+/* The highest number that its annotations show as used by a version of its id. */
+uint64_t auto_pod_highest_version(const struct auto_pod *pod);
 
 /* From when on the lack of a report means that its node has no agent. 0: never. */
 int64_t auto_pod_report_deadline(const struct auto_pod *pod);

@@ -1,13 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/operator/auto-removal.h"
 
+#include <inttypes.h>
+
+#include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
+#include "kube/client/update.h"
 #include "programs/operator/finalizers.h"
 #include "programs/operator/snapshot-removal.h"
 
 /* Owners are not watched, because a cluster may have very many. They are read at least so often. */
 #define RECHECK_USEC ((int64_t)3600 * 1000000)
+/* A pod that has not reported the result of its restore by then has lost its agent. */
+#define READER_USEC ((int64_t)3600 * 1000000)
+/* After this time, the cache shows the answers that name the version before a new one. */
+#define CACHE_USEC ((int64_t)10 * 1000000)
 
 static const struct kube_resource owning_sets = {"apps/v1", "replicasets"},
                                   owning_deployments = {"apps/v1", "deployments"},
@@ -115,14 +123,86 @@ void auto_expiry_plan(struct plan *plan, const struct auto_status *status,
     plan->again_usec = (uint64_t)(left < keep_idle - unused ? left : keep_idle - unused);
 }
 
+/* Keeps an earlier time that the plan has. */
+static void plan_again_at(struct plan *plan, int64_t date_usec)
+{
+    uint64_t usec = (uint64_t)(date_usec - plan->now_usec);
+
+    if (!plan->again_usec || usec < plan->again_usec)
+        plan->again_usec = usec;
+}
+
+/* Whether a pod may be reading a version that has been given up at `since_usec`. `current`: the
+ * version that stays. If there is none, a pod that only reads ahead starts cold in any case. */
+static bool await_readers(struct plan *plan, const struct auto_facts *facts, uint64_t current,
+                          int64_t since_usec)
+{
+    for (size_t i = 0; i < facts->pod_count && plan->now_usec < since_usec + READER_USEC; i++) {
+        const struct auto_pod *pod = facts->pods[i];
+
+        if (!pod->ended && pod->answered && pod->answer.action == AUTO_RESTORE &&
+            pod->answer.version != current && pod->report.state < AUTO_RESTORED &&
+            (current || pod->report.state != AUTO_SCHEDULED)) {
+            plan_again_at(plan, since_usec + READER_USEC);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool auto_purge_plan(struct plan *plan, const struct auto_status *status,
+                     const struct auto_facts *facts, const struct operator_settings *settings)
+{
+    const struct auto_version *version = &status->version;
+
+    if (settings->storage_type == STORAGE_PVC || !operator_deletes_snapshots(settings) ||
+        version->number <= version->purged + 1)
+        return false;
+    if (plan->now_usec < version->saved_usec + CACHE_USEC)
+        plan_again_at(plan, version->saved_usec + CACHE_USEC);
+    else if (!await_readers(plan, facts, version->number, version->saved_usec) &&
+             snapshot_purge_plan(plan, facts->id, version->number - 1, settings))
+        changes_status(
+            plan->changes, &auto_snapshot_resource, plan->object,
+            json_build("{s{sI}}", "snapshot", "purgedUpTo", (json_int_t)(version->number - 1)));
+    return true;
+}
+
+/* The object returns if it has pods, and then learns from them which numbers are used. Returns true
+ * until one of them shows the last one. */
+static bool pass_on_last_version(struct plan *plan, const struct auto_status *status,
+                                 const struct auto_facts *facts)
+{
+    const struct auto_pod *heir = NULL;
+    CLEANUP(free_ptr) char *mark = NULL;
+    json_t *patch = NULL;
+
+    for (size_t i = 0; i < facts->pod_count; i++) {
+        const struct auto_pod *pod = facts->pods[i];
+
+        if (auto_pod_lives(pod) && pod->last_version >= status->last_version)
+            return false;
+        if (auto_pod_lives(pod))
+            heir = pod;
+    }
+    if (!heir || plan->refusal)
+        return false;
+    mark = text_format("%s/%" PRIu64, heir->uid, status->last_version);
+    kube_patch_annotation(&patch, ANNOTATION_AUTO_LAST_VERSION, mark);
+    changes_patch(plan->changes, &kube_pods, heir->reference, patch);
+    return true;
+}
+
 void auto_removal_plan(struct plan *plan, const struct auto_status *status,
-                       const struct operator_settings *settings)
+                       const struct auto_facts *facts, const struct operator_settings *settings)
 {
     if (!finalizer_is_set(plan->object, AUTO_FINALIZER))
         return;
-    if (status->saves == 0 ||
-        snapshot_removal_plan(plan, kube_name(plan->object), settings->cleanup_namespace, settings,
-                              AUTO_FINALIZER))
+    if (status->saves > 0 && (await_readers(plan, facts, 0, status->removing_usec) ||
+                              !snapshot_removal_plan(plan, facts->id, settings->cleanup_namespace,
+                                                     true, settings, AUTO_FINALIZER)))
+        return;
+    if (!pass_on_last_version(plan, status, facts))
         changes_patch(plan->changes, &auto_snapshot_resource, plan->object,
                       json_build("{s{so}}", "metadata", "finalizers",
                                  finalizer_list(plan->object, AUTO_FINALIZER, false)));

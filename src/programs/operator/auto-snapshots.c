@@ -15,7 +15,7 @@
 #define POD_KEY "pod:"
 
 enum { OBJECTS, PODS, SOURCES };
-enum { BY_KEY, BY_REVISION }; /* the indexes of the objects; BY_KEY is also that of the pods */
+enum { BY_KEY, BY_OWNER, BY_REVISION }; /* the indexes of the objects; pods have the first two */
 enum { KEYS_AT_ONCE = 32 };
 
 struct auto_snapshots {
@@ -63,6 +63,42 @@ static void index_revision(const json_t *object, const char *argument,
     kube_index_add(values, key);
 }
 
+/* A revision is unique only among those of one owner. */
+static char *owner_key(const char *uid, const char *revision)
+{
+    return text_format("%s/%s", uid ? uid : "", revision ? revision : "");
+}
+
+static void index_owners_of_object(const json_t *object, const char *argument,
+                                   struct kube_index_values *values)
+{
+    size_t i;
+    json_t *owner;
+
+    (void)argument;
+    json_array_foreach(kube_get(object, "status", "owners"), i, owner)
+    {
+        CLEANUP(free_ptr)
+        char *key = owner_key(kube_text(owner, "uid"), kube_text(owner, "revision"));
+
+        kube_index_add(values, key);
+    }
+}
+
+/* A pod without an agent has no id. Its owner shows which snapshots it could have used. */
+static void index_owner_without_agent(const json_t *object, const char *argument,
+                                      struct kube_index_values *values)
+{
+    struct auto_pod *pod = auto_pod_read(object);
+    CLEANUP(free_ptr) char *key = NULL;
+
+    (void)argument;
+    if (pod && pod->marked && !pod->reported && auto_pod_lives(pod) && *pod->owner.uid)
+        key = owner_key(pod->owner.uid, pod->owner.revision);
+    kube_index_add(values, key);
+    auto_pod_free(pod);
+}
+
 static void *read_labelled_pod(const json_t *pod, void *context)
 {
     (void)context;
@@ -92,6 +128,18 @@ static void add_pod_key(struct kube_controller *controller, const char *key, voi
 
     (void)context;
     kube_controller_add(controller, own);
+}
+
+static void add_keys_of_pod(struct kube_controller *controller, const char *key, void *context)
+{
+    const struct kube_cache *objects = kube_controller_cache(controller, OBJECTS);
+    const struct kube_cached *pod = kube_cache_find(kube_controller_cache(controller, PODS), key);
+    const char *owner = pod ? kube_cached_value(pod, BY_OWNER, 0) : NULL;
+    const struct kube_cached *found = NULL;
+
+    add_pod_key(controller, key, context);
+    while (owner && (found = kube_cache_next(objects, BY_OWNER, owner, found)))
+        kube_controller_add(controller, found->key);
 }
 
 static void add_pods_of_object(struct kube_controller *controller, const char *key, void *context)
@@ -140,6 +188,23 @@ static size_t count_lone_siblings(const struct kube_controller *controller, cons
     return count;
 }
 
+static const struct auto_pod *find_pod_without_agent(const struct kube_controller *controller,
+                                                     const char *key)
+{
+    const struct kube_cache *pods = kube_controller_cache(controller, PODS);
+    const struct kube_cached *object =
+        kube_cache_find(kube_controller_cache(controller, OBJECTS), key);
+    const char *owner;
+
+    for (size_t i = 0; object && (owner = kube_cached_value(object, BY_OWNER, i)); i++) {
+        const struct kube_cached *found = kube_cache_next(pods, BY_OWNER, owner, NULL);
+
+        if (found)
+            return found->value;
+    }
+    return NULL;
+}
+
 static void plan_auto_object(const struct kube_controller *controller, struct plan *plan,
                              const struct auto_snapshots *snapshots)
 {
@@ -155,6 +220,7 @@ static void plan_auto_object(const struct kube_controller *controller, struct pl
     }
     facts.pods = pods;
     facts.lone_siblings = count_lone_siblings(controller, plan);
+    facts.without_agent = find_pod_without_agent(controller, plan->key);
     auto_snapshot_plan(plan, facts, snapshots->settings);
     free(pods);
 }
@@ -200,9 +266,11 @@ struct auto_snapshots *auto_snapshots_new(const struct planner_environment *envi
                                           const struct kube_lease_options *lease,
                                           const struct operator_settings *settings)
 {
-    static const struct kube_index of_objects[] = {
-        [BY_KEY] = {kube_index_key, NULL}, [BY_REVISION] = {index_revision, NULL}};
-    static const struct kube_index of_pods = {index_id_of_pod, NULL};
+    static const struct kube_index of_objects[] = {[BY_KEY] = {kube_index_key, NULL},
+                                                   [BY_OWNER] = {index_owners_of_object, NULL},
+                                                   [BY_REVISION] = {index_revision, NULL}};
+    static const struct kube_index of_pods[] = {
+        [BY_KEY] = {index_id_of_pod, NULL}, [BY_OWNER] = {index_owner_without_agent, NULL}};
     struct auto_snapshots *snapshots = allocate(sizeof *snapshots);
     const struct kube_source sources[SOURCES] = {
         [OBJECTS] = {.resource = &auto_snapshot_resource,
@@ -210,16 +278,16 @@ struct auto_snapshots *auto_snapshots_new(const struct planner_environment *envi
                      .cache = {.read = read_auto_snapshot,
                                .release = free,
                                .indexes = of_objects,
-                               .index_count = 2},
+                               .index_count = 3},
                      .changed = add_pods_of_object},
         [PODS] = {.resource = &kube_pods,
                   .namespace = settings->namespace,
                   .label_selector = LABEL_AUTO "=true",
                   .cache = {.read = read_labelled_pod,
                             .release = release_labelled_pod,
-                            .indexes = &of_pods,
-                            .index_count = 1},
-                  .changed = add_pod_key}};
+                            .indexes = of_pods,
+                            .index_count = 2},
+                  .changed = add_keys_of_pod}};
     const struct planner_options options = {.environment = *environment,
                                             .lease = lease,
                                             .resource = &auto_snapshot_resource,

@@ -64,6 +64,6 @@ void checkpoint_removal_plan(struct plan *plan, const struct checkpoint_facts *f
         return;
     /* Keep a snapshot that another DynamoCheckpoint uses, or that existed before this one. */
     if (facts->shared || !kube_condition(plan->object, "JobCreated") ||
-        snapshot_removal_plan(plan, id, NULL, settings, CHECKPOINT_FINALIZER))
+        snapshot_removal_plan(plan, id, NULL, false, settings, CHECKPOINT_FINALIZER))
         remove_finalizer(plan);
 }

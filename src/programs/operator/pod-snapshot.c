@@ -270,8 +270,9 @@ static void plan_removal(struct plan *plan, const json_t *content,
         return;
     }
     /* Keep a snapshot that another PodSnapshot uses, or whose id the pod had chosen. */
-    if (!known || (id && text_starts_with(id, POD_SNAPSHOT_ID) && !facts->shared &&
-                   !snapshot_removal_plan(plan, id, NULL, facts->settings, POD_SNAPSHOT_FINALIZER)))
+    if (!known ||
+        (id && text_starts_with(id, POD_SNAPSHOT_ID) && !facts->shared &&
+         !snapshot_removal_plan(plan, id, NULL, false, facts->settings, POD_SNAPSHOT_FINALIZER)))
         return;
     /* A PodSnapshotContent has no namespace, so a PodSnapshot can't own it, and Kubernetes would
      * not delete it. */

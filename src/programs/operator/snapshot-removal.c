@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/operator/snapshot-removal.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/basic/cleanup.h"
@@ -11,15 +12,29 @@
 
 #define STORE "/checkpoints"
 
-enum { DEADLINE_SEC = 300, SOON_USEC = 2 * 1000000, LATER_USEC = 30 * 1000000 };
+enum { DEADLINE_SEC = 300, PURGE_SEC = 1800, SOON_USEC = 2 * 1000000, LATER_USEC = 30 * 1000000 };
 
 /* Shell commands that also succeed if there is no such snapshot. $0: the store; $1: the id. */
 static const char delete_from_volume[] =
     "ls -d \"$0/$1\"/versions/[0-9]* >/dev/null 2>&1 || exit 0; "
     "exec snapshotctl --store \"$0\" delete \"$1\" --all-versions";
-static const char delete_from_object_store[] =
-    "output=$(snapshotctl --store \"$0\" delete \"$1\" --all-versions 2>&1); status=$?; "
-    "echo \"$output\"; case $output in *'[snapshot-missing]'*) exit 0;; esac; exit $status";
+#define DELETE_VERSIONS                                                                   \
+    "output=$(snapshotctl --store \"$0\" delete \"$1\" --all-versions 2>&1); status=$?; " \
+    "echo \"$output\"; case $output in *'[snapshot-missing]'*) status=0;; esac; "         \
+    "[ $status = 0 ] || exit $status"
+/* No object is removed while another snapshot is being written, so this waits for its end. */
+#define PURGE_VERSIONS                                                                         \
+    "while output=$(snapshotctl --store \"$0\" gc --purge \"$1\" 2>&1); do echo \"$output\"; " \
+    "case $output in *'Unused objects remain: the tag'*) exit 1;; "                            \
+    "*'Unused objects remain'*) sleep 5;; *) exit 0;; esac; done; echo \"$output\"; exit 1"
+
+struct cleanup {
+    const char *name;      /* of the Job */
+    const char *namespace; /* NULL: that of the object */
+    const char *script, *reference;
+    int deadline_sec;
+    const char *finalizer; /* that waits for it; may be NULL */
+};
 
 /* Users choose the id, and the Job may have credentials for all namespaces. So the id must not lead
  * to another path, be an option, or name a variable of the Job. */
@@ -36,18 +51,17 @@ static void add_missing_members(json_t *object, const char *text)
 }
 
 /* `namespace`: that of the Job. */
-static json_t *removal_pod(const json_t *object, const char *id, const char *namespace,
-                           const struct operator_settings *settings)
+static json_t *removal_pod(const json_t *object, const struct cleanup *cleanup,
+                           const char *namespace, const struct operator_settings *settings)
 {
     bool in_volume = settings->storage_type == STORAGE_PVC;
     CLEANUP(free_ptr)
     char *store = in_volume ? storage_of_namespace(STORE, kube_namespace(object), namespace)
                             : operator_store(settings, kube_namespace(object));
-    json_t *container = json_build("{ss ss s[sssss] s{sb sb s{s[s]}}}", "name", "cleanup", "image",
-                                   settings->cleanup_image, "command", "/bin/sh", "-c",
-                                   in_volume ? delete_from_volume : delete_from_object_store, store,
-                                   id, "securityContext", "allowPrivilegeEscalation", 0,
-                                   "readOnlyRootFilesystem", 0, "capabilities", "drop", "ALL");
+    json_t *container = json_build(
+        "{ss ss s[sssss] s{sb sb s{s[s]}}}", "name", "cleanup", "image", settings->cleanup_image,
+        "command", "/bin/sh", "-c", cleanup->script, store, cleanup->reference, "securityContext",
+        "allowPrivilegeEscalation", 0, "readOnlyRootFilesystem", 0, "capabilities", "drop", "ALL");
     json_t *pod = json_build("{ss s[o]}", "restartPolicy", "Never", "containers", container);
 
     if (in_volume) {
@@ -67,71 +81,80 @@ static json_t *removal_pod(const json_t *object, const char *id, const char *nam
     return pod;
 }
 
-static json_t *removal_job(const char *namespace, const char *name, json_t *pod)
+static json_t *removal_job(const char *namespace, const struct cleanup *cleanup, json_t *pod)
 {
     /* The sidecar of a service mesh would run on, and the Job would never be complete. */
     return json_build("{ss ss s{ss ss} s{si si si s{s{s{ss} s{ss ss}} so}}}", "apiVersion",
-                      "batch/v1", "kind", "Job", "metadata", "name", name, "namespace", namespace,
-                      "spec", "backoffLimit", 0, "activeDeadlineSeconds", (int)DEADLINE_SEC,
-                      "ttlSecondsAfterFinished", (int)CHECKPOINT_JOB_KEEP_SEC, "template",
-                      "metadata", "labels", "sidecar.istio.io/inject", "false", "annotations",
-                      "sidecar.istio.io/inject", "false", "linkerd.io/inject", "disabled", "spec",
-                      pod);
+                      "batch/v1", "kind", "Job", "metadata", "name", cleanup->name, "namespace",
+                      namespace, "spec", "backoffLimit", 0, "activeDeadlineSeconds",
+                      cleanup->deadline_sec, "ttlSecondsAfterFinished",
+                      (int)CHECKPOINT_JOB_KEEP_SEC, "template", "metadata", "labels",
+                      "sidecar.istio.io/inject", "false", "annotations", "sidecar.istio.io/inject",
+                      "false", "linkerd.io/inject", "disabled", "spec", pod);
 }
 
-static void report_cleanup_failure(struct plan *plan, const char *finalizer, const char *reason)
+static void report_cleanup_failure(struct plan *plan, const struct cleanup *cleanup,
+                                   const char *reason)
 {
     CLEANUP(free_ptr)
     char *message =
-        text_format("Could not delete the snapshot; %s. To keep the snapshot, remove the "
-                    "finalizer %s",
-                    reason, finalizer);
+        cleanup->finalizer
+            ? text_format("Could not delete the snapshot; %s. To keep the snapshot, remove the "
+                          "finalizer %s",
+                          reason, cleanup->finalizer)
+            : text_format("Could not free the objects of replaced versions; %s", reason);
 
     plan->again_usec = LATER_USEC;
     changes_event(plan->changes, plan->object, KUBE_EVENT_WARNING, "CheckpointCleanupFailed",
                   message);
 }
 
-/* Returns true when the snapshot is deleted. `other`: the namespace of the Job; NULL: the object's.
- */
-static bool delete_snapshot_with_job(struct plan *plan, const char *id, const char *other,
-                                     const struct operator_settings *settings,
-                                     const char *finalizer)
+/* Returns true when the Job is complete. */
+static bool follow_cleanup_job(struct plan *plan, const struct cleanup *cleanup,
+                               const struct operator_settings *settings)
 {
-    /* The name has the uid instead of the snapshot's id: a later object can have the same id while
-     * this Job still exists. */
-    CLEANUP(free_ptr) char *name = text_format("checkpoint-cleanup-%s", kube_uid(plan->object));
-    const char *namespace = other ? other : kube_namespace(plan->object);
+    const char *namespace = cleanup->namespace ? cleanup->namespace : kube_namespace(plan->object);
     const json_t *job;
 
-    if (!plan_lookup_in(plan, &kube_jobs, other, name, &job))
+    if (!plan_lookup_in(plan, &kube_jobs, cleanup->namespace, cleanup->name, &job))
         return false;
     plan->again_usec = SOON_USEC;
     if (!job && plan->refusal) {
-        report_cleanup_failure(plan, finalizer, plan->refusal->message);
+        report_cleanup_failure(plan, cleanup, plan->refusal->message);
     } else if (!job) {
-        changes_create(
-            plan->changes, &kube_jobs,
-            removal_job(namespace, name, removal_pod(plan->object, id, namespace, settings)));
+        changes_create(plan->changes, &kube_jobs,
+                       removal_job(namespace, cleanup,
+                                   removal_pod(plan->object, cleanup, namespace, settings)));
     } else if (kube_condition_is_true(job, "Failed")) {
         CLEANUP(free_ptr)
-        char *reason = text_format("`kubectl logs -n %s job/%s` has the reason", namespace, name);
+        char *reason =
+            text_format("`kubectl logs -n %s job/%s` has the reason", namespace, cleanup->name);
 
         /* A new Job starts after this one is deleted. */
-        report_cleanup_failure(plan, finalizer, reason);
+        report_cleanup_failure(plan, cleanup, reason);
     }
     return kube_condition_is_true(job, "Complete");
 }
 
 bool snapshot_removal_plan(struct plan *plan, const char *id, const char *claim_namespace,
-                           const struct operator_settings *settings, const char *finalizer)
+                           bool purge, const struct operator_settings *settings,
+                           const char *finalizer)
 {
+    /* The name has the uid instead of the snapshot's id: a later object can have the same id while
+     * this Job still exists. */
+    CLEANUP(free_ptr) char *name = text_format("checkpoint-cleanup-%s", kube_uid(plan->object));
+    struct cleanup cleanup = {name, claim_namespace, delete_from_volume,
+                              id,   DEADLINE_SEC,    finalizer};
     const json_t *claim;
 
     if (!operator_deletes_snapshots(settings) || !is_plain_id(id))
         return true;
-    if (settings->storage_type != STORAGE_PVC)
-        return delete_snapshot_with_job(plan, id, settings->cleanup_namespace, settings, finalizer);
+    if (settings->storage_type != STORAGE_PVC) {
+        cleanup.namespace = settings->cleanup_namespace;
+        cleanup.script = purge ? DELETE_VERSIONS "; " PURGE_VERSIONS : DELETE_VERSIONS;
+        cleanup.deadline_sec = purge ? PURGE_SEC : DEADLINE_SEC;
+        return follow_cleanup_job(plan, &cleanup, settings);
+    }
     if (!plan_lookup_in(plan, &kube_persistent_volume_claims, claim_namespace,
                         settings->cleanup_claim, &claim))
         return false;
@@ -139,5 +162,18 @@ bool snapshot_removal_plan(struct plan *plan, const char *id, const char *claim_
      * for example that of the whole namespace. */
     if (!claim || kube_get(claim, "metadata", "deletionTimestamp"))
         return true;
-    return delete_snapshot_with_job(plan, id, claim_namespace, settings, finalizer);
+    return follow_cleanup_job(plan, &cleanup, settings);
+}
+
+bool snapshot_purge_plan(struct plan *plan, const char *id, uint64_t version,
+                         const struct operator_settings *settings)
+{
+    CLEANUP(free_ptr)
+    char *name = text_format("snapshot-purge-%s-%" PRIu64, kube_uid(plan->object), version);
+    /* With the version, a Job that runs late spares those that were deleted meanwhile. */
+    CLEANUP(free_ptr) char *reference = text_format("%s@%" PRIu64, id, version);
+    const struct cleanup cleanup = {
+        name, settings->cleanup_namespace, PURGE_VERSIONS, reference, PURGE_SEC, NULL};
+
+    return follow_cleanup_job(plan, &cleanup, settings);
 }

@@ -158,6 +158,18 @@ static void expect_cold(struct bench *bench, struct auto_pod *pod, const char *c
 #define expect_phase(bench, phase) \
     assert_int_equal(auto_status_phase(&(bench)->status), AUTO_PHASE_##phase)
 
+/* `reason` "": the condition is true. */
+static void expect_ready(const struct bench *bench, const char *reason, int64_t since_usec)
+{
+    json_auto_t *object = json_pack("{so}", "status", auto_status_format(&bench->status));
+    const json_t *ready = kube_condition(object, "Ready");
+
+    assert_string_equal(kube_text(ready, "status"), *reason ? "False" : "True");
+    assert_string_equal(kube_text(ready, "reason"), *reason ? reason : "Ready");
+    assert_int_equal(auto_time_of(kube_text(ready, "lastTransitionTime")), since_usec);
+    assert_true(*reason || !*bench->status.reason.code);
+}
+
 static void test_one_pod_saves(void **state)
 {
     struct bench *bench = *state;
@@ -258,20 +270,21 @@ static void test_outdated_versions(void **state)
     save(bench, add_pod(bench, "a"), 1);
     restore(bench, "a", "");
     save(bench, find_outdated(bench, 1), 2);
-    assert_string_equal(bench->status.reason.code, "target-template");
+    expect_ready(bench, "", bench->facts.now_usec);
     assert_int_equal(ask(bench, find_outdated(bench, 1)), AUTO_RESTORE);
     expect_phase(bench, READY);
     /* Neither version 2 nor 3 is ever restored. */
     save(bench, find_outdated(bench, 2), 3);
     expect_cold(bench, find_outdated(bench, 3), "auto-backoff");
     expect_phase(bench, OUTDATED);
+    expect_ready(bench, "TargetTemplate", bench->facts.now_usec);
     assert_int_equal(ask(bench, add_pod(bench, "b")), AUTO_RESTORE);
     bench->facts.now_usec += MINUTE;
     assert_int_equal(ask(bench, source = find_outdated(bench, 3)), AUTO_SAVE);
     source->report.state = AUTO_SAVING;
     assert_int_equal(ask(bench, waiter = find_outdated(bench, 3)), AUTO_WAIT);
     assert_int_equal(ask(bench, waiter), NO_ANSWER);
-    /* A store that has lost its versions may use a number again. */
+    /* An earlier agent uses a number again if the store has lost its versions. */
     finish(bench, source, AUTO_SAVED, 3, "");
     assert_int_equal(ask(bench, waiter), AUTO_RESTORE);
     expect_phase(bench, READY);
@@ -374,6 +387,194 @@ static void test_second_pod_ends_skipping(void **state)
     assert_int_equal(ask(bench, add_pod(bench, "a")), AUTO_SAVE);
 }
 
+static void test_trouble_shows_until_its_cure(void **state)
+{
+    struct bench *bench = *state;
+    struct auto_pod *pod = add_pod(bench, "a"), *other;
+    int64_t start = bench->facts.now_usec;
+
+    assert_int_equal(ask(bench, pod), AUTO_SAVE);
+    expect_ready(bench, "Starting", start);
+    bench->facts.now_usec += MINUTE;
+    finish(bench, pod, AUTO_NOT_SAVED, 0, "io-uring-in-use");
+    expect_ready(bench, "IoUringInUse", start);
+    save(bench, add_pod(bench, "a"), 2);
+    finish(bench, add_pod(bench, "a"), AUTO_COLD, 0, "auto-other-source");
+    expect_ready(bench, "", start + MINUTE);
+
+    bench->facts.now_usec += MINUTE;
+    restore(bench, "a", "store-denied");
+    expect_ready(bench, "StoreDenied", start + 2 * MINUTE);
+    expect_phase(bench, READY);
+    bench->facts.now_usec += MINUTE;
+    finish(bench, add_pod(bench, "a"), AUTO_COLD, 0, "operator-absent");
+    expect_ready(bench, "OperatorAbsent", start + 2 * MINUTE);
+    assert_true(bench->status.saved.is_true);
+    assert_int_equal(bench->status.saved.since_usec, start + MINUTE);
+    restore(bench, "a", "");
+    expect_ready(bench, "", start + 3 * MINUTE);
+
+    /* Neither a deleted pod nor an earlier version shows a problem. */
+    (pod = add_pod(bench, "a"))->killed_usec = bench->facts.now_usec;
+    bench->event[0] = '\0';
+    finish(bench, pod, AUTO_NOT_RESTORED, 2, "interrupted");
+    assert_string_equal(bench->event, "");
+    finish(bench, add_pod(bench, "a"), AUTO_NOT_RESTORED, 1, "canary-differs");
+    expect_ready(bench, "", start + 3 * MINUTE);
+
+    /* Of two results at once, the failure shows. */
+    pod = add_pod(bench, "a");
+    other = add_pod(bench, "b");
+    pod->report.state = AUTO_COLD;
+    pod->report.problem = auto_problem_of("agent-absent", "why");
+    finish(bench, other, AUTO_RESTORED, 2, "");
+    expect_ready(bench, "AgentAbsent", start + 3 * MINUTE);
+}
+
+static struct auto_pod *add_owned_pod(struct bench *bench, const char *kind, const char *uid,
+                                      const char *revision)
+{
+    struct auto_pod *pod = add_pod(bench, "a");
+
+    AUTO_COPY(pod->owner.kind, kind);
+    AUTO_COPY(pod->owner.uid, uid);
+    AUTO_COPY(pod->owner.revision, revision);
+    return pod;
+}
+
+static void fail_to_save(struct bench *bench, struct auto_pod *pod)
+{
+    assert_int_equal(answer(bench, pod), NO_ANSWER); /* from a status that is behind */
+    assert_int_equal(ask(bench, pod), AUTO_SAVE);
+    finish(bench, pod, AUTO_NOT_SAVED, 0, "io-uring-in-use");
+}
+
+static void test_each_revision_has_one_attempt(void **state)
+{
+    struct bench *bench = *state;
+
+    fail_to_save(bench, add_owned_pod(bench, "ReplicaSet", "first", ""));
+    fail_to_save(bench, add_owned_pod(bench, "ReplicaSet", "first", ""));
+    fail_to_save(bench, add_owned_pod(bench, "StatefulSet", "set", "r1"));
+    for (int i = 0; i < 2; i++) {
+        expect_cold(bench, add_owned_pod(bench, "ReplicaSet", "first", ""), "auto-backoff");
+        expect_cold(bench, add_owned_pod(bench, "StatefulSet", "set", "r1"), "auto-backoff");
+    }
+    expect_cold(bench, add_owned_pod(bench, "Job", "hourly", ""), "auto-backoff");
+    fail_to_save(bench, add_owned_pod(bench, "StatefulSet", "set", "r2"));
+    /* A pod that has to wait does not hide a later one. */
+    (void)add_owned_pod(bench, "ReplicaSet", "first", "");
+    save(bench, add_owned_pod(bench, "ReplicaSet", "corrected", ""), 5);
+    restore(bench, "a", "");
+    assert_int_equal(bench->status.tried_count, 0);
+}
+
+static void test_attempts_of_revisions_are_bounded(void **state)
+{
+    struct bench *bench = *state;
+
+    for (char name[] = "a"; *name < 'a' + AUTO_REVISIONS; ++*name)
+        fail_to_save(bench, add_owned_pod(bench, "ReplicaSet", name, ""));
+    expect_cold(bench, add_owned_pod(bench, "ReplicaSet", "a", ""), "auto-backoff");
+    expect_cold(bench, add_owned_pod(bench, "ReplicaSet", "more", ""), "auto-backoff");
+}
+
+static void test_numbers_are_not_used_again(void **state)
+{
+    struct bench *bench = *state;
+    struct auto_pod *pod = add_pod(bench, "a");
+
+    save(bench, pod, 4); /* the store had versions of an earlier installation */
+    assert_int_equal(pod->answer.version, 1);
+    assert_int_equal(ask(bench, pod = find_outdated(bench, 4)), AUTO_SAVE);
+    assert_int_equal(pod->answer.version, 5);
+    /* That pod may have saved its version before it was deleted. */
+    bench->facts.pod_count = 0;
+    decide(bench);
+    assert_int_equal(ask(bench, pod = find_outdated(bench, 4)), AUTO_SAVE);
+    assert_int_equal(pod->answer.version, 6);
+    finish(bench, pod, AUTO_SAVED, 6, "");
+    finish(bench, add_pod(bench, "a"), AUTO_RESTORED, INT64_MAX, "");
+    /* The object is deleted, and returns. */
+    bench->status = (struct auto_status){0};
+    assert_int_equal(ask(bench, pod = add_pod(bench, "a")), AUTO_SAVE);
+    assert_int_equal(pod->answer.version, 7);
+}
+
+static void test_starts_are_measured(void **state)
+{
+    struct bench *bench = *state;
+    struct auto_pod *source = add_pod(bench, "a"), *waiter = add_pod(bench, "a"), *copy;
+
+    assert_int_equal(ask(bench, source), AUTO_SAVE);
+    bench->facts.now_usec += 2 * SECOND;
+    source->report.state = AUTO_STARTING;
+    decide(bench);
+    bench->facts.now_usec += 51 * SECOND;
+    source->report.state = AUTO_SAVING;
+    decide(bench);
+    waiter->started_usec = bench->facts.now_usec;
+    bench->facts.now_usec += 20 * SECOND;
+    AUTO_COPY(source->report.digest, "abc");
+    finish(bench, source, AUTO_SAVED, 1, "");
+    waiter->ready_usec = bench->facts.now_usec + 3 * SECOND;
+    finish(bench, waiter, AUTO_RESTORED, 1, "");
+    assert_int_equal(bench->status.restore_seconds, 0);
+
+    assert_int_equal(ask(bench, copy = add_pod(bench, "a")), AUTO_RESTORE);
+    assert_int_equal(copy->answer.cold_seconds, 51);
+    assert_string_equal(copy->answer.digest, "abc");
+    copy->started_usec = bench->facts.now_usec + MINUTE;
+    finish(bench, copy, AUTO_RESTORED, 1, "");
+    for (int seconds = 3; seconds < 100; seconds += 50) { /* it is Ready a second time */
+        copy->ready_usec = copy->started_usec + seconds * SECOND;
+        decide(bench);
+        assert_int_equal(bench->status.restore_seconds, 3);
+    }
+
+    /* No operator has seen this save begin. */
+    assert_int_equal(ask(bench, source = find_outdated(bench, 1)), AUTO_SAVE);
+    source->ready_usec = bench->facts.now_usec + 40 * SECOND;
+    bench->facts.now_usec += 10 * MINUTE;
+    finish(bench, source, AUTO_SAVED, 2, "");
+    assert_int_equal(bench->status.cold_seconds, 40);
+}
+
+static void read_stored(struct bench *bench, const char *text)
+{
+    json_auto_t *object = json_loads(text, 0, NULL);
+
+    assert_non_null(object);
+    auto_status_read(object, &bench->status);
+    decide(bench);
+}
+
+/* In the form that the first release with the label has stored. */
+static void test_earlier_objects(void **state)
+{
+    struct bench *bench = *state;
+    struct auto_pod *pod;
+
+    read_stored(bench,
+                "{\"status\":{\"state\":\"Ready\",\"saves\":3,\"restores\":5,\"coldStarts\":3,"
+                "\"failures\":0,\"reason\":\"io-uring-in-use\",\"message\":\"old\","
+                "\"snapshot\":{\"version\":1,\"bytes\":9,\"size\":\"9 B\","
+                "\"savedAt\":\"2026-01-01T00:00:00Z\",\"restoredOn\":[\"a\"]}}}");
+    expect_ready(bench, "", bench->facts.now_usec);
+    restore(bench, "a", "");
+    assert_int_equal(bench->status.restores, 6);
+    assert_int_equal(ask(bench, pod = find_outdated(bench, 1)), AUTO_SAVE);
+    assert_int_equal(pod->answer.version, 4);
+
+    bench->facts.pod_count = 0;
+    read_stored(bench,
+                "{\"status\":{\"state\":\"Failed\",\"saves\":2,\"restores\":0,\"coldStarts\":2,"
+                "\"failures\":2,\"reason\":\"criu-failed\",\"message\":\"old\","
+                "\"retryAt\":\"2030-01-01T00:00:00Z\"}}");
+    expect_ready(bench, "CriuFailed", bench->facts.now_usec);
+    expect_cold(bench, add_pod(bench, "a"), "auto-backoff");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -386,6 +587,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_results_count_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_owners_are_bounded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_second_pod_ends_skipping, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_trouble_shows_until_its_cure, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_each_revision_has_one_attempt, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_attempts_of_revisions_are_bounded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_numbers_are_not_used_again, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_starts_are_measured, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_earlier_objects, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
