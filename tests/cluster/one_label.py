@@ -18,6 +18,7 @@ import agent_faults  # noqa: E402
 import container_hooks  # noqa: E402
 import label_status  # noqa: E402
 import labelled  # noqa: E402
+import new_node  # noqa: E402
 import policy  # noqa: E402
 import product  # noqa: E402
 import server_images  # noqa: E402
@@ -561,7 +562,8 @@ def test_container_hooks(bench):
     container_hooks.check_all(bench.cluster)
 
 
-SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook, *label_status.SHORT]
+SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook, new_node.test_new_node,
+         *label_status.SHORT]
 # The last ones change the chart's values.
 LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,
         test_store_is_away, test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.LONG,

@@ -44,6 +44,7 @@ LEFT_ALONE = [
     pod({"env": [{"name": "LD_AUDIT", "value": "own.so"}]}),
     pod({"env": [{"name": "SNAPSHOT_CONTROL_DIR", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}]}),
     pod({"volumeMounts": [{"name": "a", "mountPath": "/snapshot-control"}]}, volumes=[{"name": "a", "emptyDir": {}}]),
+    pod({"volumeMounts": [{"name": "a", "mountPath": "/snapshot-notices"}]}, volumes=[{"name": "a", "emptyDir": {}}]),
     pod({}, volumes=[{"name": "snapshot-control", "configMap": {"name": "a"}}]), pod({}, os={"name": "windows"}),
     pod({}, {"labels": {**LABEL, "nvidia.com/checkpoint-source": "true"}}),
     pod({}, {"labels": {"nvidia.com/snapshot-auto": "false"}}),

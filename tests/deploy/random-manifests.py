@@ -19,7 +19,7 @@ BATCH = 100
 BY_ID = ("--checkpoint-id", "warm")
 MODES = [BY_ID, ("--auto",), (*BY_ID, "--json"), ("--auto", "--json")]
 END = {"apiVersion": "v1", "kind": "End", "metadata": {"name": "end"}}
-VOLUMES = {"snapshot-control", "snapshot-entrypoint"}
+VOLUMES = {"snapshot-control", "snapshot-entrypoint", "snapshot-notices"}
 VARIABLES = {"SNAPSHOT_CONTROL_DIR", "DYN_SNAPSHOT_CONTROL_DIR", "RESTORE_AGENT_TIMEOUT", "WAIT_FOR_CHECKPOINT",
              "LD_AUDIT"}
 KEYS = {"nvidia.com/snapshot-" + key for key in ("auto", "checkpoint-id", "is-restore-target", "target-containers")}

@@ -95,6 +95,22 @@ def test_signs_of_an_agent(folder, sign):
 
 
 @needs_root
+@pytest.mark.parametrize("seconds, reason", [("3", "has not come within 3 seconds"), ("", "for 1 seconds"),
+                                             ("soon", "for 1 seconds")])
+def test_notice_of_a_late_agent(folder, seconds, reason):
+    """The operator's notice extends the wait for an agent, and bounds it"""
+    (folder / "snapshot-notices").mkdir()
+    (folder / "snapshot-notices/..data").write_text(seconds)
+    (folder / "snapshot-notices/agent-wait").symlink_to("..data")
+    (folder / "proc").mkdir()
+    shutil.copy(program("src/programs/entrypoint/restore-entrypoint"), folder)
+    done = subprocess.run(["unshare", "--pid", "--fork", "--kill-child", f"--root={folder}", "--mount-proc",
+                           "/restore-entrypoint"], env={"RESTORE_AGENT_TIMEOUT": "1", "RESTORE_WAIT_TIMEOUT": "0"},
+                          capture_output=True, text=True, timeout=PATIENCE, check=False)
+    contains(done.stderr, "Falling back to cold start", reason, "[agent-absent]")
+
+
+@needs_root
 def test_time_limit_during_a_download(folder):
     """The limit of the wait does not end the work of an agent that has not started CRIU yet"""
     for seconds in (1, 4, 16):

@@ -262,6 +262,89 @@ static void test_node_without_agent(void **state)
     assert_int_equal(kube_number(object_of(cluster), "status", "coldStarts"), 1);
 }
 
+/* `status`: a merge patch of it. */
+static void set_agent(struct cluster *cluster, const char *node, const char *status)
+{
+    CLEANUP(free_ptr) char *now = kube_time(loop_date(cluster->loop));
+
+    fake_server_merge(cluster->server, PODS, node,
+                      json_pack("{s{ss ss ss s{ss}} s{ss} so}", "metadata", "name", node,
+                                "namespace", "sim", "creationTimestamp", now, "labels",
+                                "app.kubernetes.io/component", "snapshot-agent", "spec", "nodeName",
+                                node, "status", json_loads(status, 0, NULL)));
+    run_msec(cluster, 1000);
+}
+
+static const char *notice_of(const struct cluster *cluster, unsigned number)
+{
+    const char *notice = kube_annotation(find_pod(cluster, number), ANNOTATION_AGENT_WAIT);
+
+    return notice ? notice : "none";
+}
+
+static void test_agent_on_its_way(void **state)
+{
+    struct cluster *cluster = *state;
+
+    add_pod(cluster, 0, "n1");
+    add_pod(cluster, 1, "n2");
+    set_agent(cluster, "n1", "{}");
+    assert_string_equal(notice_of(cluster, 0), "60");
+    assert_string_equal(notice_of(cluster, 1), "none");
+    run_msec(cluster, 50000);
+    assert_int_equal(count_events(cluster, "SnapshotAgentMissing"), 1);
+    report(cluster, 0, ID, AUTO_SCHEDULED);
+    set_agent(cluster, "n1", "{\"conditions\": [{\"type\": \"Ready\", \"status\": \"True\"}]}");
+    assert_string_equal(notice_of(cluster, 0), "none");
+
+    /* The driver has appeared, so the agent starts again. The notice does not hold up an answer. */
+    set_agent(cluster, "n1", "{\"conditions\": null}");
+    assert_string_equal(notice_of(cluster, 0), "60");
+    report(cluster, 0, ID, AUTO_WAITING);
+    run_msec(cluster, 1000);
+    assert_int_equal(action_of(cluster, 0), AUTO_SAVE);
+}
+
+static void test_agent_that_does_not_come(void **state)
+{
+    struct cluster *cluster = *state;
+
+    set_agent(cluster, "n1", "{}");
+    set_agent(cluster, "n2", "{}");
+    add_pod(cluster, 0, "n1");
+    add_pod(cluster, 1, "n2");
+    run_msec(cluster, 1000);
+    assert_string_equal(notice_of(cluster, 1), "60");
+    set_agent(cluster, "n2",
+              "{\"containerStatuses\": [{\"restartCount\": 3, \"state\": {\"waiting\": "
+              "{\"reason\": \"CrashLoopBackOff\"}}}]}");
+    assert_string_equal(notice_of(cluster, 0), "60");
+    assert_string_equal(notice_of(cluster, 1), "none");
+    run_msec(cluster, 900000);
+    assert_string_equal(notice_of(cluster, 0), "none");
+    assert_int_equal(count_events(cluster, "SnapshotAgentMissing"), 2);
+}
+
+static void test_wait_follows_the_cold_start(void **state)
+{
+    static const struct {
+        int cold;
+        const char *notice;
+    } cases[] = {{5, "60"}, {200, "200"}, {4000, "300"}};
+    struct cluster *cluster = *state;
+
+    save_first_pod(cluster);
+    set_agent(cluster, "n2", "{}");
+    for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        fake_server_merge(cluster->server, OBJECTS, ID,
+                          json_pack("{s{si}}", "status", "coldSeconds", cases[i].cold));
+        run_msec(cluster, 1000);
+        add_pod(cluster, i + 1, "n2");
+        run_msec(cluster, 1000);
+        assert_string_equal(notice_of(cluster, i + 1), cases[i].notice);
+    }
+}
+
 static void test_other_names_are_ignored(void **state)
 {
     struct cluster *cluster = *state;
@@ -409,6 +492,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_many_pods_at_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_replicas_that_all_differ, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_node_without_agent, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_agent_on_its_way, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_agent_that_does_not_come, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_wait_follows_the_cold_start, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_other_names_are_ignored, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unknown_owner_keeps_it_until_idle, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_deletion_waits_for_the_source, set_up, tear_down),

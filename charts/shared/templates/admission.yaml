@@ -53,7 +53,8 @@ spec:
     - name: selects-no-containers
       expression: >-
         !('nvidia.com/restore-container-map' in object.metadata.?annotations.orValue({}))
-  # As in src/kube/pods/start.c and gate.c.
+  # src/kube/pods/shape.c says what a prepared pod looks like. This is its translation, which
+  # tests/cluster/policy.py compares with it.
   variables:
     - name: annotations
       expression: object.metadata.?annotations.orValue({})
@@ -126,9 +127,9 @@ spec:
       expression: >-
         object.spec.?os.?name.orValue('linux') == 'linux' &&
         !(object.spec.containers + variables.inits + variables.volumes).exists(
-        one, one.name == 'snapshot-entrypoint') &&
+        one, one.name in ['snapshot-entrypoint', 'snapshot-notices']) &&
         variables.volumes.all(one, one.name != 'snapshot-control' || has(one.emptyDir)) &&
-        variables.mounts.all(one, !one.mountPath.matches('^/snapshot-(control|entrypoint)(/|$)') ||
+        variables.mounts.all(one, !one.mountPath.matches('^/snapshot-(control|entrypoint|notices)(/|$)') ||
         one.mountPath == '/snapshot-control' && one.name == 'snapshot-control' &&
         one.?subPath.orValue('') == variables.container.name) &&
         variables.settings.all(pair, variables.env.all(one, one.name != pair[0] || one.?value.orValue('') == pair[1]))
@@ -275,6 +276,28 @@ spec:
               readOnly: true
             }
           }]) +
+          {{- if $auto }}
+          [JSONPatch{
+            op: 'add',
+            path: '/spec/volumes/-',
+            value: Object.spec.volumes{name: 'snapshot-notices', downwardAPI: Object.spec.volumes.downwardAPI{
+              items: [Object.spec.volumes.downwardAPI.items{
+                path: 'agent-wait',
+                fieldRef: Object.spec.volumes.downwardAPI.items.fieldRef{
+                  fieldPath: "metadata.annotations['nvidia.com/snapshot-auto-agent-wait']"
+                }
+              }]
+            }}
+          }, JSONPatch{
+            op: 'add',
+            path: variables.path + '/volumeMounts/-',
+            value: Object.spec.containers.volumeMounts{
+              name: 'snapshot-notices',
+              mountPath: '/snapshot-notices',
+              readOnly: true
+            }
+          }] +
+          {{- end }}
           variables.settings.map(pair, [variables.env.map(one, one.name).lastIndexOf(pair[0])].map(index, JSONPatch{
             op: index < 0 ? 'add' : 'replace',
             path: variables.path + '/env/' + (index < 0 ? '-' : string(index)),

@@ -49,6 +49,8 @@
 #define LABEL_AUTO "nvidia.com/snapshot-auto"
 #define ANNOTATION_AUTO_REPORT "nvidia.com/snapshot-auto-report"
 #define ANNOTATION_AUTO_ANSWER "nvidia.com/snapshot-auto-answer"
+/* From the operator, while the agent of the node is on its way: how many seconds to wait. */
+#define ANNOTATION_AGENT_WAIT "nvidia.com/snapshot-auto-agent-wait"
 
 /* Annotations of a source: the name of a profile, and a profile of the user's in YAML or JSON. */
 #define ANNOTATION_ENGINE "nvidia.com/snapshot-engine"
@@ -132,6 +134,10 @@
 #define ENTRYPOINT_DIRECTORY "/snapshot-entrypoint"
 #define ENTRYPOINT_INJECTED ENTRYPOINT_DIRECTORY "/restore-entrypoint"
 #define ENTRYPOINT_HOOK ENTRYPOINT_DIRECTORY "/restore-hook.so"
+
+/* A volume of the downward API in a pod with LABEL_AUTO. Its file has ANNOTATION_AGENT_WAIT. */
+#define NOTICE_DIRECTORY "/snapshot-notices"
+#define NOTICE_AGENT_WAIT "agent-wait"
 
 /* Files in the control directory. */
 #define SENTINEL_READY "ready-for-snapshot"

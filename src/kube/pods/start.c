@@ -12,6 +12,7 @@
 
 /* The name of both the volume and the init container. */
 #define INJECTION "snapshot-entrypoint"
+#define NOTICE_VOLUME "snapshot-notices"
 #define IMAGE_LIBEXEC "/usr/local/libexec/stasis/"
 
 /* A pod is cold-started within 10 s if its node has no agent. */
@@ -244,6 +245,19 @@ static int add_waiting_variables(json_t *container, struct error *error)
     return r;
 }
 
+/* The kubelet updates such a file while the container runs, which it does not do for a variable. */
+static int mount_notices(json_t *spec, json_t *container, struct error *error)
+{
+    return container_mount_volume(spec, container,
+                                  json_build("{ss s{s[{ss s{ss}}]}}", "name", NOTICE_VOLUME,
+                                             "downwardAPI", "items", "path", NOTICE_AGENT_WAIT,
+                                             "fieldRef", "fieldPath",
+                                             "metadata.annotations['" ANNOTATION_AGENT_WAIT "']"),
+                                  json_build("{ss ss sb}", "name", NOTICE_VOLUME, "mountPath",
+                                             NOTICE_DIRECTORY, "readOnly", 1),
+                                  error);
+}
+
 int start_with_restore(json_t *spec, json_t *container, const struct pod_shape *shape,
                        struct start_plan plan, struct error *error)
 {
@@ -271,6 +285,8 @@ int start_with_restore(json_t *spec, json_t *container, const struct pod_shape *
     r = add_waiting_variables(container, error);
     if (r == 0 && (brings || plan.start == POD_START_INJECT))
         r = bring_entrypoint(spec, container, shape, shape->agent_image, plan.may_be_saved, error);
+    if (r == 0 && plan.may_be_saved)
+        r = mount_notices(spec, container, error);
     if (r < 0)
         return r;
     if (plan.start == POD_START_INJECT)
@@ -294,6 +310,7 @@ static void undo_container(json_t *container)
 
     gate_remove(container);
     pod_remove_entry(container, "volumeMounts", INJECTION);
+    pod_remove_entry(container, "volumeMounts", NOTICE_VOLUME);
     if (text_equal(json_string_value(json_array_get(command, 0)), ENTRYPOINT_INJECTED))
         added = 1 + text_equal(json_string_value(json_array_get(command, 1)), "--");
     else if (text_equal(json_string_value(json_array_get(command, 3)), WAIT_SCRIPT_NAME))
@@ -325,4 +342,5 @@ void start_undo(json_t *spec)
     }
     pod_remove_entry(spec, "initContainers", INJECTION);
     pod_remove_entry(spec, "volumes", INJECTION);
+    pod_remove_entry(spec, "volumes", NOTICE_VOLUME);
 }

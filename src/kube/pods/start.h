@@ -11,7 +11,7 @@
 struct start_plan {
     enum pod_start start;
     bool has_hooks;    /* the container gets the gate (kube/pods/gate.h) */
-    bool may_be_saved; /* the agent may start it as a source instead */
+    bool may_be_saved; /* it has LABEL_AUTO: the agent may start it as a source instead */
 };
 
 /* Lets a container wait for a restore. `container`: an entry of `spec`. */

@@ -234,8 +234,12 @@ static json_t *describe_volume(const struct template_subject *subject, const jso
 
 static bool is_added_mount(const struct template_subject *subject, const char *path)
 {
-    static const char *const added[] = {CONTROL_DIRECTORY, ENTRYPOINT_DIRECTORY, "/dev/shm",
-                                        "/var/run/secrets/kubernetes.io/serviceaccount", NULL};
+    static const char *const added[] = {CONTROL_DIRECTORY,
+                                        ENTRYPOINT_DIRECTORY,
+                                        NOTICE_DIRECTORY,
+                                        "/dev/shm",
+                                        "/var/run/secrets/kubernetes.io/serviceaccount",
+                                        NULL};
 
     return template_name_matches(path, added) || text_equal(path, subject->control) ||
            text_equal(path, subject->store) || text_equal(path, subject->signals);

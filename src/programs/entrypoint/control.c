@@ -112,6 +112,19 @@ bool control_agent_is_working(const struct control *control)
     return lock == -EWOULDBLOCK;
 }
 
+int control_agent_wait_seconds(void)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+    int seconds;
+
+    /* The kubelet makes the file a link, and nobody else can write to this volume. */
+    if (file_read(AT_FDCWD, NOTICE_DIRECTORY "/" NOTICE_AGENT_WAIT, CONTROL_MAXIMUM, &text, NULL) <
+            0 ||
+        text_to_int(text, &seconds) < 0)
+        return 0;
+    return seconds;
+}
+
 bool control_has_leftovers(const struct control *control)
 {
     CLEANUP(free_ptr) char *path = sentinel_path(control, SENTINEL_PROGRESS);

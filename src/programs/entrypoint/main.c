@@ -177,12 +177,14 @@ static bool is_out_of_time(const struct entrypoint *self, uint64_t start)
            !adopted_restore_is_running() && !control_agent_is_working(&self->control);
 }
 
-/* Whether this container needs an agent, and has had no sign of one since `*seen`. */
-static bool lacks_agent(const struct entrypoint *self, uint64_t *seen)
+/* Whether this container needs an agent, and has had no sign of one since `*seen`. A notice that
+ * one is on its way is such a sign, so an agent that arrives has the usual time for its first. */
+static bool lacks_agent(const struct entrypoint *self, uint64_t start, uint64_t *seen)
 {
     if (!self->obstacle || self->settings.agent_seconds == 0)
         return false;
-    if (control_agent_is_working(&self->control))
+    if (control_agent_is_working(&self->control) ||
+        clock_seconds_since(start) + self->settings.agent_seconds < control_agent_wait_seconds())
         *seen = clock_now_usec();
     return clock_seconds_since(*seen) >= self->settings.agent_seconds &&
            !adopted_restore_is_running();
@@ -364,7 +366,7 @@ static enum outcome wait_for_outcome(struct entrypoint *self, struct end *end)
         }
         if (is_out_of_time(self, start))
             return TIMED_OUT;
-        if (lacks_agent(self, &agent_seen))
+        if (lacks_agent(self, start, &agent_seen))
             return NO_AGENT;
         number = sigtimedwait(&self->waited, &information, &pause);
         if (is_sign_of_agent(number, &information))
@@ -454,6 +456,18 @@ static char *timeout_reason(const struct entrypoint *self)
                        more ? ": " : "", more ? more : "");
 }
 
+static char *absence_reason(const struct entrypoint *self)
+{
+    int announced = control_agent_wait_seconds();
+
+    if (announced > self->settings.agent_seconds)
+        return text_format("The agent of this node is starting, but has not come within %d seconds "
+                           "[agent-absent]",
+                           announced);
+    return text_format("No agent has worked for this container for %d seconds [agent-absent]",
+                       self->settings.agent_seconds);
+}
+
 /* Starts the command so that it can be saved quickly. */
 static int start_for_checkpoint(const struct entrypoint *self)
 {
@@ -495,9 +509,7 @@ static int wait_and_serve(struct entrypoint *self)
         end.reason = timeout_reason(self);
         break;
     case NO_AGENT:
-        end.reason = text_format("No agent has worked for this container for %d seconds "
-                                 "[agent-absent]",
-                                 self->settings.agent_seconds);
+        end.reason = absence_reason(self);
         break;
     }
     status = fall_back(self, end.reason);

@@ -161,6 +161,16 @@ static void plan_pod_mark(struct plan *plan, const struct auto_pod *pod, unsigne
     plan_pod_annotation(plan, pod, ANNOTATION_AUTO_COUNTED, mark);
 }
 
+bool auto_notice_plan(struct plan *plan, const struct auto_pod *pod, unsigned seconds)
+{
+    CLEANUP(free_ptr) char *notice = seconds ? text_format("%u", seconds) : NULL;
+
+    if (pod->awaits_agent == (seconds > 0))
+        return false;
+    plan_pod_annotation(plan, pod, ANNOTATION_AGENT_WAIT, notice);
+    return true;
+}
+
 static void plan_missing_agent(struct plan *plan, const struct auto_pod *pod)
 {
     int64_t deadline = auto_pod_report_deadline(pod);

@@ -101,6 +101,7 @@ static void read_pod_messages(const json_t *object, struct auto_pod *pod)
 {
     uint64_t serial = 0;
 
+    pod->awaits_agent = kube_annotation(object, ANNOTATION_AGENT_WAIT) != NULL;
     pod->reported =
         auto_report_parse(kube_annotation(object, ANNOTATION_AUTO_REPORT), pod->uid, &pod->report);
     pod->answered = auto_answer_parse(kube_annotation(object, ANNOTATION_AUTO_ANSWER), pod->uid,
@@ -172,7 +173,7 @@ uint64_t auto_pod_highest_version(const struct auto_pod *pod)
 
 int64_t auto_pod_report_deadline(const struct auto_pod *pod)
 {
-    return pod->scheduled_usec && !pod->reported && auto_pod_lives(pod)
+    return pod->scheduled_usec && !pod->reported && !pod->awaits_agent && auto_pod_lives(pod)
                ? pod->scheduled_usec + REPORT_USEC
                : 0;
 }

@@ -42,7 +42,8 @@ struct auto_pod {
     int64_t killed_usec;    /* the end of its grace period; 0: it is not deleted */
     bool ended;
 
-    bool reported; /* an agent has seen the pod */
+    bool awaits_agent; /* it has ANNOTATION_AGENT_WAIT */
+    bool reported;     /* an agent has seen the pod */
     struct auto_report report;
     bool answered; /* for the serial of the report */
     struct auto_answer answer;

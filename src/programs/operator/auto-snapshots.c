@@ -10,12 +10,17 @@
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "programs/operator/auto-plan.h"
+#include "programs/operator/late-agent.h"
 
 /* No namespace has a colon. */
 #define POD_KEY "pod:"
 
-enum { OBJECTS, PODS, SOURCES };
+#define LABEL_COMPONENT "app.kubernetes.io/component"
+#define AGENT_COMPONENT "snapshot-agent"
+
+enum { OBJECTS, PODS, AGENTS, SOURCES };
 enum { BY_KEY, BY_OWNER, BY_REVISION }; /* the indexes of the objects; pods have the first two */
+enum { BY_NODE = BY_OWNER + 1 }; /* the third of the pods. Agents have their node as BY_KEY */
 enum { KEYS_AT_ONCE = 32 };
 
 struct auto_snapshots {
@@ -155,6 +160,30 @@ static void add_pods_of_object(struct kube_controller *controller, const char *k
     }
 }
 
+static void *read_agent(const json_t *agent, void *context)
+{
+    int64_t *until;
+
+    (void)context;
+    if (!text_equal(kube_label(agent, LABEL_COMPONENT), AGENT_COMPONENT))
+        return NULL;
+    until = allocate(sizeof *until);
+    *until = agent_expected_until(agent);
+    return until;
+}
+
+static void add_pods_of_agent(struct kube_controller *controller, const char *key, void *context)
+{
+    const struct kube_cached *agent =
+        kube_cache_find(kube_controller_cache(controller, AGENTS), key);
+    const char *node = agent ? kube_cached_value(agent, BY_KEY, 0) : NULL;
+    const struct kube_cached *found = NULL;
+
+    while (node &&
+           (found = kube_cache_next(kube_controller_cache(controller, PODS), BY_NODE, node, found)))
+        add_pod_key(controller, found->key, context);
+}
+
 static bool concerns_auto_key(const struct kube_controller *controller, const char *key,
                               void *context)
 {
@@ -237,6 +266,43 @@ static uint64_t *counter_of_entry(struct auto_snapshots *snapshots, const struct
     return &snapshots->cold_starts[row ? (size_t)(row - rows) : count];
 }
 
+/* Without an agent, the id of a pod is not known. But its owner may have had other pods. */
+static unsigned cold_seconds_of(const struct kube_controller *controller,
+                                const struct auto_pod *pod)
+{
+    CLEANUP(free_ptr)
+    char *owner = owner_key(pod->owner.uid, pod->owner.revision);
+    const struct kube_cache *cache = kube_controller_cache(controller, OBJECTS);
+    const struct kube_cached *found = NULL;
+    unsigned longest = 0;
+
+    while ((found = kube_cache_next(cache, BY_OWNER, owner, found))) {
+        const struct known_auto_snapshot *known = found->value;
+
+        if (known->status.cold_seconds > longest)
+            longest = known->status.cold_seconds;
+    }
+    return longest;
+}
+
+static bool plan_late_agent(const struct kube_controller *controller, struct plan *plan,
+                            const struct auto_pod *pod)
+{
+    const struct kube_cache *agents = kube_controller_cache(controller, AGENTS);
+    const struct kube_cached *found = NULL;
+    unsigned seconds = 0;
+
+    while ((found = kube_cache_next(agents, BY_KEY, pod->node, found))) {
+        int64_t until = *(const int64_t *)found->value;
+
+        if (until > plan->now_usec) {
+            seconds = agent_wait_seconds(pod, cold_seconds_of(controller, pod));
+            plan->again_usec = (uint64_t)(until - plan->now_usec);
+        }
+    }
+    return auto_notice_plan(plan, pod, seconds);
+}
+
 static void plan_labelled_pod(const struct kube_controller *controller, struct plan *plan,
                               struct auto_snapshots *snapshots)
 {
@@ -246,9 +312,11 @@ static void plan_labelled_pod(const struct kube_controller *controller, struct p
     const struct kube_cached *object =
         key ? kube_cache_find(kube_controller_cache(controller, OBJECTS), key) : NULL;
     const struct known_auto_snapshot *known = object ? object->value : NULL;
-    const struct auto_entry *entry =
-        pod ? auto_pod_plan(plan, pod->value, known ? &known->status : NULL) : NULL;
+    const struct auto_entry *entry;
 
+    if (!pod || plan_late_agent(controller, plan, pod->value))
+        return;
+    entry = auto_pod_plan(plan, pod->value, known ? &known->status : NULL);
     if (entry)
         plan->counter = counter_of_entry(snapshots, entry);
 }
@@ -269,8 +337,10 @@ struct auto_snapshots *auto_snapshots_new(const struct planner_environment *envi
     static const struct kube_index of_objects[] = {[BY_KEY] = {kube_index_key, NULL},
                                                    [BY_OWNER] = {index_owners_of_object, NULL},
                                                    [BY_REVISION] = {index_revision, NULL}};
-    static const struct kube_index of_pods[] = {
-        [BY_KEY] = {index_id_of_pod, NULL}, [BY_OWNER] = {index_owner_without_agent, NULL}};
+    static const struct kube_index of_pods[] = {[BY_KEY] = {index_id_of_pod, NULL},
+                                                [BY_OWNER] = {index_owner_without_agent, NULL},
+                                                [BY_NODE] = {kube_index_node, NULL}};
+    static const struct kube_index of_agents = {kube_index_node, NULL};
     struct auto_snapshots *snapshots = allocate(sizeof *snapshots);
     const struct kube_source sources[SOURCES] = {
         [OBJECTS] = {.resource = &auto_snapshot_resource,
@@ -286,8 +356,15 @@ struct auto_snapshots *auto_snapshots_new(const struct planner_environment *envi
                   .cache = {.read = read_labelled_pod,
                             .release = release_labelled_pod,
                             .indexes = of_pods,
-                            .index_count = 2},
-                  .changed = add_keys_of_pod}};
+                            .index_count = 3},
+                  .changed = add_keys_of_pod},
+        /* Only those beside the operator: other users must not make pods wait. */
+        [AGENTS] = {
+            .resource = &kube_pods,
+            .namespace = lease ? lease->namespace : settings->namespace,
+            .label_selector = LABEL_COMPONENT "=" AGENT_COMPONENT,
+            .cache = {.read = read_agent, .release = free, .indexes = &of_agents, .index_count = 1},
+            .changed = add_pods_of_agent}};
     const struct planner_options options = {.environment = *environment,
                                             .lease = lease,
                                             .resource = &auto_snapshot_resource,

@@ -62,8 +62,8 @@ static int check_mounts(const struct container_restore *restore, struct error *e
             continue;
         if (mount->used || lacks_mapped_file(restore, point)) {
             append_point(&used, point);
-        } else if (text_equal(point, ENTRYPOINT_DIRECTORY)) {
-            continue; /* it has only served to start the source */
+        } else if (text_equal(point, ENTRYPOINT_DIRECTORY) || text_equal(point, NOTICE_DIRECTORY)) {
+            continue; /* they have only served to start the source */
         } else if (!restore->request->any_volumes && mount->directory &&
                    !strstr(point, "/run/secrets")) {
             append_point(&unused, point);

@@ -32,7 +32,7 @@
 
 enum {
     POLL_USEC = 200000,
-    DRIVER_USEC = 5000000,
+    DRIVER_USEC = 1000000, /* pods with GPUs come soon after the driver */
     BUSY_USEC = 2000000,
     LOG_SHOWN = 1000,
     STATUS_STOPPED = 0,
