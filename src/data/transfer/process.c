@@ -126,6 +126,7 @@ static int greet_child(struct transfer *transfer, const struct transfer_options 
     greeting.version = PROTOCOL_VERSION;
     greeting.options.rate = options ? options->rate : 0;
     greeting.options.connections = options ? options->connections : 0;
+    greeting.options.outage_seconds = options ? options->outage_seconds : 0;
     return ipc_send(transfer->control, &greeting, sizeof greeting, &fd, 1);
 }
 

@@ -29,6 +29,11 @@ struct transfer_channel;
 struct transfer_options {
     uint64_t rate;        /* bytes in a second; 0: as $STASIS_STORE_RATE says, or no limit */
     unsigned connections; /* the most at a time; 0: as $STASIS_STORE_CONNECTIONS says */
+
+    /* For a caller that would rather wait than fail. A store that can't be reached from the start
+     * gets so many seconds, at most $STASIS_STORE_TIMEOUT, and any store is asked often while it is
+     * away. 0: its address may be wrong, so it gets only a moment. */
+    unsigned outage_seconds;
 };
 
 /* Totals since transfer_start(), in memory that the children of the process share. */

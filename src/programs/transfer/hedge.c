@@ -12,6 +12,7 @@ enum {
     LEAD_BYTES = 256 << 10, /* an attempt that is so far behind has lost */
     CROWD_LEAST = 8,
     TICK_LATE_USEC = 5 * SCHEDULER_TICK_MSEC * 1000,
+    SILENT_USEC = 2000000,
 };
 
 struct lateness {
@@ -89,11 +90,60 @@ static void hedge_job(struct scheduler *scheduler, struct job *job, uint64_t now
     scheduler->totals->counters.hedges++;
 }
 
+static bool run_is_silent(const struct run *run, uint64_t usec, uint64_t now_usec)
+{
+    const struct watch *watch = &run->attempt.wire->watch;
+
+    return !run->shared && watch->kind != WAIT_NONE && watch_silent_usec(watch, now_usec) >= usec;
+}
+
+/* A server that comes back may never answer what it got while it was away. So a silent read gets a
+ * new attempt again and again. Its oldest one stays, because the server may only be slow. */
+static void renew_silent_read(struct scheduler *scheduler, struct job *job, uint64_t now_usec)
+{
+    struct run *newest = NULL, *oldest = NULL;
+
+    for (struct run *run = job->runs; run; run = run->next) {
+        if (!run->abandoned) {
+            newest = newest ? newest : run;
+            oldest = run;
+        }
+    }
+    if (!oldest || !run_is_silent(oldest, SILENT_USEC, now_usec))
+        return;
+    /* The newest waits for work of the oldest, such as the login at a registry. It takes that over,
+     * and gets more time for it. */
+    if (newest->attempt.wire->watch.kind == WAIT_NONE &&
+        usec_since(newest->begun_usec, now_usec) >
+            SILENT_USEC / 2 * (job->takeovers + UINT64_C(1))) {
+        run_abandon(oldest);
+        job->takeovers++;
+    }
+    if (!run_is_silent(newest, SILENT_USEC, now_usec))
+        return;
+    if (newest != oldest)
+        run_abandon(newest);
+    if (scheduler->running < scheduler->network->settings.connections &&
+        run_start(scheduler, job, false) == 0)
+        scheduler->totals->counters.hedges++;
+}
+
+static void renew_silent_reads(struct scheduler *scheduler, uint64_t now_usec)
+{
+    for (struct job *job = scheduler->begun; job; job = job->next) {
+        if (!job->finished && !job->decided && !job_is_ordered(job) &&
+            job->command->verb != TRANSFER_OBJECT_PUT && job->not_before_usec <= now_usec)
+            renew_silent_read(scheduler, job, now_usec);
+    }
+}
+
 void hedge_stragglers(struct scheduler *scheduler, uint64_t now_usec)
 {
     struct lateness lateness = {.now_usec = now_usec};
     unsigned late = 0;
 
+    if (scheduler->network->settings.outage_usec > 0)
+        renew_silent_reads(scheduler, now_usec);
     for (int kind = 0; kind < WAIT_KINDS; kind++)
         lateness.limit_usec[kind] = paces_late_usec(&scheduler->network->paces, kind);
     for (struct job *job = scheduler->begun; job; job = job->next) {

@@ -39,7 +39,8 @@ struct job {
     int result;     /* this and the next: of the last attempt that has ended */
     struct error error;
     unsigned failures, repeats, hedges;
-    unsigned streak; /* failures since the last progress */
+    unsigned takeovers; /* of work for which other attempts wait (hedge.c) */
+    unsigned streak;    /* failures since the last progress */
     uint64_t begun_usec, not_before_usec, progress_usec;
     uint64_t progress_mark, counted_mark; /* bytes: at `progress_usec`, and in the totals */
 };

@@ -13,6 +13,7 @@ enum {
     PAUSE_FIRST_USEC = 50000,
     PAUSE_THROTTLED_USEC = 200000,
     PAUSE_LAST_USEC = 2000000,
+    PAUSE_AWAITED_USEC = 500000, /* the last one with `outage_usec`, unless the store throttles */
     /* A server may still be working on a request whose connection has broken. */
     PAUSE_ORDERED_USEC = 250000,
     BRIEF_LEAST_USEC = 2000000,
@@ -38,6 +39,15 @@ static uint64_t full_time(const struct scheduler *scheduler)
 static uint64_t brief_time(const struct scheduler *scheduler)
 {
     return least_of(full_time(scheduler), most_of(full_time(scheduler) / 8, BRIEF_LEAST_USEC));
+}
+
+/* For a store that has not answered yet, or is broken. `usual`: unless the caller awaits it. */
+static uint64_t time_unless_healthy(const struct scheduler *scheduler, uint64_t usual)
+{
+    uint64_t awaited =
+        scheduler->health == STORE_UNKNOWN ? scheduler->network->settings.outage_usec : 0;
+
+    return least_of(full_time(scheduler), most_of(usual, awaited));
 }
 
 static void note_success(struct scheduler *scheduler, uint64_t now_usec)
@@ -97,9 +107,10 @@ void retry_note_progress(struct scheduler *scheduler, struct job *job, uint64_t 
 static void give_up(struct scheduler *scheduler, struct job *job, uint64_t now_usec)
 {
     uint64_t waited = usec_since(job->progress_usec, now_usec);
+    unsigned attempts = job->failures + (job_live_runs(job) > 0);
 
-    if (job->failures > 1)
-        (void)error_wrap(&job->error, 0, "Gave up after %u attempts in %.0f s", job->failures,
+    if (attempts > 1)
+        (void)error_wrap(&job->error, 0, "Gave up after %u attempts in %.0f s", attempts,
                          (double)usec_since(job->begun_usec, now_usec) / 1e6);
     scheduler_finish(job, job->result, &job->error);
     if (usec_since(scheduler->progress_usec, now_usec) < most_of(waited / 2, brief_time(scheduler)))
@@ -111,12 +122,14 @@ static void give_up(struct scheduler *scheduler, struct job *job, uint64_t now_u
 static uint64_t choose_pause(const struct scheduler *scheduler, const struct run *run)
 {
     const struct job *job = run->job;
-    uint64_t pause =
-        error_is(&job->error, "store-throttled") ? PAUSE_THROTTLED_USEC : PAUSE_FIRST_USEC;
+    bool throttled = error_is(&job->error, "store-throttled");
+    bool awaited = scheduler->network->settings.outage_usec > 0 && !throttled;
+    uint64_t pause = throttled ? PAUSE_THROTTLED_USEC : PAUSE_FIRST_USEC;
     uint32_t chance = 0;
 
-    pause = least_of(pause << least_of(job->streak, 16),
-                     least_of(PAUSE_LAST_USEC, full_time(scheduler) / 8));
+    pause = least_of(
+        pause << least_of(job->streak, 16),
+        least_of(awaited ? PAUSE_AWAITED_USEC : PAUSE_LAST_USEC, full_time(scheduler) / 8));
     /* The nodes of a fleet fail together, and must not come back together. */
     if (getrandom(&chance, sizeof chance, GRND_NONBLOCK) > 0)
         pause = pause / 2 + chance % (pause / 2 + 1);
@@ -130,7 +143,7 @@ static uint64_t time_for_failures(const struct scheduler *scheduler, const struc
                                   uint64_t now_usec)
 {
     if (scheduler->health != STORE_HEALTHY)
-        return brief_time(scheduler);
+        return time_unless_healthy(scheduler, brief_time(scheduler));
     if (error_is(&job->error, "store-throttled") && scheduler->progress_usec > 0 &&
         usec_since(scheduler->progress_usec, now_usec) < full_time(scheduler) / 2 &&
         scheduler->progress_usec > job->progress_usec)
@@ -204,7 +217,6 @@ void retry_judge(struct run *run, int result, struct error *error)
 /* Also ends jobs whose attempts hang outside of a request: in DNS, or in a credential helper. */
 void retry_check_deadline(struct scheduler *scheduler, struct job *job, uint64_t now_usec)
 {
-    uint64_t brief = least_of(2 * brief_time(scheduler), full_time(scheduler));
     uint64_t limit = full_time(scheduler), waited = usec_since(job->progress_usec, now_usec);
     bool connecting = true, alive = false;
 
@@ -219,7 +231,7 @@ void retry_check_deadline(struct scheduler *scheduler, struct job *job, uint64_t
             !run->abandoned && watch->moved > 0 && watch_silent_usec(watch, now_usec) < limit / 4;
     }
     if (scheduler->health == STORE_BROKEN || (scheduler->health == STORE_UNKNOWN && connecting))
-        limit = brief;
+        limit = time_unless_healthy(scheduler, 2 * brief_time(scheduler));
     if (waited < limit || alive)
         return;
     if (!job->error.code && connecting)

@@ -48,10 +48,11 @@ int transfer_settings_read(const struct transfer_options *options,
         return error_set(error, "store-setting", EINVAL,
                          "STASIS_STORE_RATE is '%s', but has to be a size, such as 500M",
                          rate_text);
-    *ret_settings = (struct transfer_settings){.rate = rate,
-                                               .connections = connections < CONNECTIONS_MAXIMUM
-                                                                  ? (unsigned)connections
-                                                                  : CONNECTIONS_MAXIMUM,
-                                               .timeout_usec = seconds * 1000000};
+    *ret_settings = (struct transfer_settings){
+        .rate = rate,
+        .connections =
+            connections < CONNECTIONS_MAXIMUM ? (unsigned)connections : CONNECTIONS_MAXIMUM,
+        .timeout_usec = seconds * 1000000,
+        .outage_usec = options->outage_seconds * UINT64_C(1000000)};
     return 0;
 }
