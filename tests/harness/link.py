@@ -464,11 +464,12 @@ class Link:
         """The same, but connections are accepted and stay open, and nothing passes."""
         self.begin_outage("black hole", after)
 
-    def restore(self):
-        """Ends outages and faults. What a black hole has swallowed stays lost."""
+    def restore(self, silently=False):
+        """Ends outages and faults. What a black hole has swallowed stays lost; `silently`, its connections
+        also stay open."""
         with self.lock:
             outage, self.coming, self.rules = self.outage, None, []
-            if outage:
+            if outage and not silently:
                 self.end_connections()
         if outage == "cut":
             self.acceptor.join()

@@ -12,6 +12,9 @@ endforeach
 store_conformance = executable('store-conformance', 'conformance.c', '../lib/store-conformance.c',
   include_directories: include_directories('../lib'), dependencies: [snapshot_fixture, dependency('threads')])
 
+test('stores-outage', python, args: [harness, files('test-outage.py')], protocol: 'tap', suite: 'stores',
+  depends: [snapshotctl, stasis_transfer, executable('read-named', 'read-named.c', dependencies: snapshot_fixture)],
+  timeout: 900)
 test('copy', python, args: [harness, files('test-copy.py')], depends: [snapshotctl, stasis_transfer],
   protocol: 'tap', suite: 'stores', timeout: 900)
 test('upload', python, args: [harness, files('test-upload.py'), stores_criu],

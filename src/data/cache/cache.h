@@ -61,6 +61,12 @@ void cache_add_pack(struct cache *cache, const struct object *pack,
  * added. */
 void cache_miss_pack(struct cache *cache);
 
+/* Adds a small text, or replaces it. It is evicted like a pack that cache_add_pack() has added. */
+void cache_add_text(struct cache *cache, const struct sha256 *name, const char *text);
+
+/* Returns such a text, or NULL. It may be damaged. The caller frees it. */
+char *cache_read_text(struct cache *cache, const struct sha256 *name);
+
 struct cache_trim {
     /* Whether a snapshot of this store needs the object. NULL: all may be needed. */
     bool (*is_needed)(void *context, const struct sha256 *digest);

@@ -11,6 +11,7 @@
 #include <sys/uio.h>
 
 #include "base/basic/clock.h"
+#include "base/basic/file.h"
 #include "data/cache/private.h"
 #include "data/copy/file.h"
 
@@ -360,6 +361,37 @@ void cache_add_pack(struct cache *cache, const struct object *pack,
     }
     if (r == 0 && takes_more_bytes(&entry))
         r = append_record(&entry, 0, pack->bytes, true);
+    if (r < 0)
+        cache_give_up(cache, CACHE_FAILED, r);
+}
+
+/* --- texts --- */
+
+/* The file has no log. A zero byte ends the text. */
+char *cache_read_text(struct cache *cache, const struct sha256 *name)
+{
+    const int folder = cache_folder(cache);
+    char *text = NULL;
+
+    if (folder >= 0)
+        (void)file_read_regular(folder, sha256_to_hex(name).text,
+                                ARTIFACT_BYTES_MAXIMUM + 2 * CACHE_BLOCK, &text, NULL);
+    return text;
+}
+
+void cache_add_text(struct cache *cache, const struct sha256 *name, const char *text)
+{
+    const struct object object = {*name, strlen(text) + 1};
+    CLEANUP(close_fd) int fd = -1;
+    int r;
+
+    if (cache_folder(cache) < 0)
+        return;
+    protect_added_pack(cache, &object);
+    fd = open_entry_file(cache, &object, O_WRONLY);
+    if (fd == -ENOENT)
+        fd = cache_create_file(cache, &object);
+    r = fd < 0 ? 0 : file_write_at(fd, text, object.bytes, 0);
     if (r < 0)
         cache_give_up(cache, CACHE_FAILED, r);
 }

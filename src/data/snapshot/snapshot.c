@@ -18,6 +18,7 @@
 #include "data/format/manifest.h"
 #include "data/snapshot/fetch.h"
 #include "data/snapshot/restore-view.h"
+#include "data/store/object-cached.h"
 #include "data/store/staging.h"
 #include "data/store/store.h"
 #include "data/store/version.h"
@@ -129,6 +130,16 @@ int snapshot_await_images(struct snapshot *snapshot, const struct progress *prog
 struct cache *snapshot_store_cache(const struct snapshot *snapshot)
 {
     return snapshot->remote ? store_cache(snapshot->remote->store) : NULL;
+}
+
+struct sha256_hex snapshot_cache_document(const struct snapshot *snapshot)
+{
+    struct sha256 digest;
+
+    if (!snapshot_stored_objects(snapshot))
+        return (struct sha256_hex){""};
+    digest = version_cache_document(snapshot->remote, snapshot->id, snapshot->version);
+    return sha256_to_hex(&digest);
 }
 
 const char *snapshot_path(const struct snapshot *snapshot)

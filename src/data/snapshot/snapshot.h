@@ -15,6 +15,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/error.h"
+#include "data/copy/sha256.h"
 
 struct blobs;
 struct bulk;
@@ -65,6 +66,10 @@ snapshot_contents(const struct snapshot *snapshot); /* data/format/manifest.h */
 /* Both return NULL unless the snapshot is in an object store. */
 struct cache *snapshot_store_cache(const struct snapshot *snapshot);
 const struct snapshot_objects *snapshot_stored_objects(const struct snapshot *snapshot);
+
+/* Lets the cache keep the document of a snapshot in an object store, for an outage. Returns the
+ * `digest` of store_options; "" for a directory. */
+struct sha256_hex snapshot_cache_document(const struct snapshot *snapshot);
 
 /* The ids of keys belong to the snapshot. */
 struct snapshot_protection {

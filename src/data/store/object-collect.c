@@ -7,6 +7,7 @@
 
 #include "data/store/directory.h"
 #include "data/store/gc.h"
+#include "data/store/object-cached.h"
 #include "data/store/object-kept.h"
 #include "data/store/object-sweep.h"
 
@@ -282,7 +283,9 @@ static uint64_t trim_cache_to(struct cache *cache, const struct tag_list *tags, 
 
     for (size_t i = 0; i < tags->count; i++) {
         const struct artifact *artifact = &tags->tags[i].artifact;
+        const struct sha256 document = version_digest(tags->tags[i].name, artifact);
 
+        (void)json_object_set(needed, sha256_to_hex(&document).text, json_true());
         for (size_t k = 0; tag_is_version(&tags->tags[i]) && k < artifact->layer_count; k++)
             (void)json_object_set(needed, sha256_to_hex(&artifact->layers[k].digest).text,
                                   json_true());

@@ -9,6 +9,7 @@
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
 #include "data/pack/reader.h"
+#include "data/store/object-cached.h"
 #include "data/store/object-keys.h"
 #include "data/store/outline.h"
 #include "data/store/version.h"
@@ -65,7 +66,7 @@ static int find_snapshot_tag(struct object_store *store, const char *id, const c
         read->count && text_equal(read->tags->name, name) ? read->tags : preloaded_tag(store, name);
     if (!tag) {
         tag_list_done(read);
-        r = tag_load(store, name, read, error);
+        r = version_tag_load(store, name, read, error);
         if (r < 0)
             return r;
         tag = read->tags;
@@ -257,6 +258,7 @@ static void object_free(struct store *base)
     struct object_store *store = as_object_store(base);
 
     tag_list_done(&store->newest);
+    error_done(&base->outage);
     json_decref(store->digests);
     transfer_free(store->transfer);
     cache_free(base->cache);
@@ -306,6 +308,7 @@ int object_store_open(const char *url, const struct store_options *options,
                                    .digests = json_object()};
     if (options) {
         store->options = options->transfer;
+        store->has_digest = sha256_from_hex(options->digest, &store->digest) == 0;
         store->store.shares_nothing = options->shares_nothing;
         /* By default the cache would be a second copy, often on the same disk. */
         if (location.kind != LOCATION_FOLDER || options->cache.directory)

@@ -67,6 +67,8 @@ struct object_store {
     struct preloaded *preloaded;
     json_t *digests; /* of the documents in a registry, by tag, as far as they were read */
     struct object_keys keys;
+    struct sha256 digest; /* see store_options */
+    bool has_digest;
 };
 
 struct object_version {

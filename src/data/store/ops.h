@@ -204,6 +204,7 @@ struct store {
     unsigned wait_seconds;                    /* see store_limit_wait() */
     const struct transfer_counters *counters; /* NULL until an object store has sent a request */
     struct cache *cache;                      /* see store_cache() */
+    struct error outage;                      /* see store_outage() */
 };
 
 /* Adds a name to a page. Ignores invalid names, because a store may contain other files. Returns 0

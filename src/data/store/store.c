@@ -201,6 +201,11 @@ struct cache *store_cache(const struct store *store)
     return store->cache;
 }
 
+const struct error *store_outage(const struct store *store)
+{
+    return store->outage.code ? &store->outage : NULL;
+}
+
 struct store_traffic store_traffic(const struct store *store)
 {
     const struct transfer_counters *counters = store->counters;

@@ -33,6 +33,10 @@ struct store_options {
     struct transfer_options transfer;
     bool shares_nothing; /* new snapshots use no pack that the store has */
 
+    /* From snapshot_cache_document(), if the caller knows that this version still counts; or NULL.
+     * The cache then opens it if the store gives no answer within STORE_GLANCE_SECONDS. */
+    const char *digest;
+
     /* A folder of keys (docs/security.md); NULL or empty: none. A directory refuses it:
      * "keys-store".
      */
@@ -91,6 +95,9 @@ int store_transfer(struct store *store, struct transfer **ret_transfer, struct e
 
 /* Returns the cache of an object store, which belongs to it. NULL: no cache. */
 struct cache *store_cache(const struct store *store);
+
+/* Returns why the cache has opened a version instead of the store (store_options), or NULL. */
+const struct error *store_outage(const struct store *store);
 
 /* From now on a request to an object store fails after `seconds`, and ignores interruptions. For
  * what a user should not have to wait for. */
