@@ -23,6 +23,7 @@ import policy  # noqa: E402
 import product  # noqa: E402
 import server_images  # noqa: E402
 import store_bench  # noqa: E402
+import store_outages  # noqa: E402
 import suite  # noqa: E402
 import webhook  # noqa: E402
 from api import is_ready, wait_until  # noqa: E402
@@ -374,22 +375,6 @@ def test_stateful_set(bench):
     cluster.delete("statefulset", "set", NAMESPACE)
 
 
-def test_store_is_away(bench):
-    """Without the bucket, pods start cold and serve. The snapshot is used again when the bucket is back"""
-    cluster = bench.cluster
-    with deployed(cluster, cuda_server(cluster, "kept", node="n1")):
-        snapshot_of(cluster, settled(cluster, "kept")[0], state="Ready")
-        bench.server.stop()
-        try:
-            with deployed(cluster, cuda_server(cluster, "unsaved")):
-                for pod in [*scale(cluster, "kept", 2), *settled(cluster, "unsaved")]:
-                    expect(report_of(pod)["problem"]["code"].startswith("store-"), f"the store in {report_of(pod)}")
-                    expect(not servers.ask(cluster, pod)["restored"], "a cold start")
-        finally:
-            bench.server.start()
-        expect_states(cluster, scale(cluster, "kept", 3), "restored")
-
-
 def test_driver(bench):
     """Another build of the driver gives another snapshot"""
     cluster = bench.cluster
@@ -566,8 +551,10 @@ SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook
          *label_status.SHORT]
 # The last ones change the chart's values.
 LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,
-        test_store_is_away, test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.LONG,
+        test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.LONG,
         test_keys, test_model, test_removal, test_shape]
+SHORT += store_outages.SHORT
+LONG += store_outages.LONG
 SHORT += webhook.SHORT
 LONG += webhook.LONG
 # After these, the cluster has policies instead of the webhook, and then nodes of different classes.

@@ -88,8 +88,8 @@ class Bench:
                         self.kind: {"uri": self.url, "credentialsSecretRef": self.name(SECRET),
                                     "tls": {"caBundleConfigMapRef": "authority"}}, **storage},
             "daemonset": {"image": {"tag": "test"}}, "runtime": {"storageDir": "/var/lib/containerd"},
-            "rbac": {"namespaceRestricted": False}, **(features or FEATURES),
-            "config": {"restore": {"storeTimeoutSeconds": STALL_SECONDS}}}))
+            "rbac": {"namespaceRestricted": False}, "config": {"restore": {"storeTimeoutSeconds": STALL_SECONDS}},
+            **(features or FEATURES)}))
         self.cluster.helm("upgrade", "--install", "snapshot", product.SOURCE / "charts/snapshot", "--namespace", HOME,
                           "--values", values)
         for name in ("daemonset/snapshot-agent", "deployment/snapshot-operator"):

@@ -258,7 +258,6 @@ static struct agent_settings default_settings(void)
         .capture_attempts = 3,
         .restore_attempts = 1,
         .store_attempts = 20,
-        .store_timeout_sec = 20,
         .prefetch_percent = 50,
         .captures_at_once = 4,
         .restores_at_once = 8,

@@ -35,7 +35,7 @@ struct agent_settings {
     char *keys_directory;           /* $STASIS_KEYS; NULL: snapshots are not signed or encrypted */
     struct cache_options cache;     /* $STASIS_CACHE, $STASIS_CACHE_SIZE */
     unsigned store_attempts;        /* of a capture while an object store fails */
-    unsigned store_timeout_sec;     /* a restore waits so long for a store that makes no progress */
+    unsigned store_timeout_sec;     /* 0: not set; see operation_store_wait() */
 
     bool http_source;     /* requests come by HTTP, not from pods */
     char *listen_address; /* of HTTP; NULL: none */

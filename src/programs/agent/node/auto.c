@@ -184,10 +184,12 @@ static void take_task_result(struct step *step, struct node_pod *pod, struct tas
         return;
     }
     report->state = source ? AUTO_SAVED : AUTO_RESTORED;
-    if (source && at)
+    if (!source)
+        return;
+    if (at)
         (void)text_to_uint64(at + 1, &report->version);
-    if (source)
-        report->bytes = (uint64_t)json_integer_value(json_object_get(task->result, "bytes"));
+    report->bytes = (uint64_t)json_integer_value(json_object_get(task->result, "bytes"));
+    auto_copy_text(report->digest, sizeof report->digest, result_text(task, "digest"));
 }
 
 /* The container is untouched and still waits, so there is no result to report. */

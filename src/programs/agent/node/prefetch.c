@@ -4,6 +4,9 @@
  * prefetch takes bandwidth of the disk from them, so it begins when none of them runs, and is
  * cancelled when one begins. What it has read stays in memory, so the next attempt is short. There
  * is one prefetch at a time, because a second one would only share the disk with it.
+ *
+ * From an object store, a prefetch continues beside restores of its snapshot. They share its
+ * downloads, whereas they would have to repeat those that are under way if it were cancelled.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,16 +16,28 @@
 #include "programs/agent/node/parts.h"
 #include "programs/agent/requests/prefetch.h"
 
-enum { PAUSE_LEAST_USEC = 60000000, DOUBLINGS_MAXIMUM = 4 };
+enum { PAUSE_LEAST_USEC = 60000000, PAUSE_OUTAGE_USEC = 2000000, DOUBLINGS_MAXIMUM = 4 };
 
-static bool is_node_busy(const struct node *node)
+static bool shares_downloads(const struct node *node, const struct task *task,
+                             const struct pod *pod, const struct prefetch_request *request)
+{
+    return request && node->settings->storage_type != STORAGE_PVC && task->wanted &&
+           task->kind == REQUEST_RESTORE &&
+           text_equal(task->owner->pod->namespace, pod->namespace) &&
+           text_equal(task->request.id, request->id) &&
+           text_equal(task->request.version, request->version);
+}
+
+/* `reading`, `request`: the pod and the snapshot of the prefetch that runs, or NULL. */
+static bool is_node_busy(const struct node *node, const struct pod *reading,
+                         const struct prefetch_request *request)
 {
     for (const struct node_pod *pod = node->pods; pod; pod = pod->next) {
         for (const struct task *task = pod->tasks; task; task = task->next) {
             /* Reading in advance uses the time in which a restore waits for its container, or a
              * capture for its source. */
             if (task->state == TASK_RUNNING && !task->restored && !task_waits_for_container(task) &&
-                !task_waits_for_source(task))
+                !task_waits_for_source(task) && !shares_downloads(node, task, reading, request))
                 return true;
         }
     }
@@ -107,8 +122,8 @@ static void begin_prefetch(struct step *step, const struct node_pod *pod,
                        .version = text_copy_or_null(request->version)};
 }
 
-/* Whether the pod of the running prefetch still needs it. */
-static bool is_prefetch_needed(struct step *step)
+/* Whether the pod of the running prefetch still needs it, and nothing else has priority. */
+static bool may_prefetch_continue(struct step *step)
 {
     const char *key = step->node->prefetch;
     CLEANUP(free_ptr) char *uid = text_format("%.*s", (int)(strrchr(key, '.') - key), key);
@@ -117,22 +132,21 @@ static bool is_prefetch_needed(struct step *step)
 
     if (pod)
         find_needed(step, pod, &request);
-    return request.id != NULL;
+    return request.id && !is_node_busy(step->node, pod->pod, &request);
 }
 
 void prefetch_update(struct step *step)
 {
     struct node *node = step->node;
-    bool busy = is_node_busy(node);
 
     if (node->prefetch) {
-        if (!node->prefetch_cancelled && (busy || !is_prefetch_needed(step))) {
+        if (!node->prefetch_cancelled && !may_prefetch_continue(step)) {
             node->prefetch_cancelled = true;
             (void)effect_add(step, EFFECT_CANCEL_OPERATION, node->prefetch);
         }
         return;
     }
-    if (busy || !node->journal_read || !node->settings->prefetch_percent)
+    if (is_node_busy(node, NULL, NULL) || !node->journal_read || !node->settings->prefetch_percent)
         return;
     for (struct node_pod *pod = node->pods; pod; pod = pod->next) {
         struct prefetch_request request;
@@ -157,6 +171,8 @@ static void take_prefetch_result(struct step *step, struct node_pod *pod, const 
                                  const json_t *result)
 {
     CLEANUP(free_ptr) char *reference = order_reference(order->id, order->version);
+    bool outage = is_store_outage(json_string_value(json_object_get(result, "code")));
+    uint64_t pause = outage ? PAUSE_OUTAGE_USEC : PAUSE_LEAST_USEC;
     unsigned doublings;
 
     if (json_is_true(json_object_get(result, "ok"))) {
@@ -174,7 +190,7 @@ static void take_prefetch_result(struct step *step, struct node_pod *pod, const 
     pod->prefetch_failures++;
     /* The prefetch is tried again as long as the pod exists: the snapshot may be created later, or
      * memory may become free. */
-    pod->prefetch_not_before_usec = step->now_usec + ((uint64_t)PAUSE_LEAST_USEC << doublings);
+    pod->prefetch_not_before_usec = step->now_usec + (pause << doublings);
     pod_check_at(step, pod, pod->prefetch_not_before_usec);
 }
 

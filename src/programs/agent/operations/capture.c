@@ -272,6 +272,24 @@ static int capture_container(struct operation *operation, struct error *error)
     return 0;
 }
 
+/* The operator passes the digest on to later pods. Opening the snapshot also brings its manifest
+ * and its table into the cache, which has only got the packs. */
+static void record_digest(struct operation *operation)
+{
+    const char *reference = json_string_value(json_object_get(operation->result, "snapshot"));
+    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+
+    if (!operation->order->starts_source || store_directory(operation->store))
+        return;
+    if (snapshot_open(operation->store, reference, SNAPSHOT_PREFETCH, &snapshot, &error) < 0)
+        operation_note(operation, "Nodes can't restore this version without the store: %s [%s]",
+                       error.message, error.code);
+    else
+        (void)json_object_set_new(operation->result, "digest",
+                                  json_string(snapshot_cache_document(snapshot).text));
+}
+
 int operation_save(struct operation *operation, struct error *error)
 {
     int r = operation_open_store(operation, error);
@@ -293,9 +311,11 @@ int operation_save(struct operation *operation, struct error *error)
     r = capture_container(operation, error);
     if (r == 0)
         r = write_done_file(operation, error);
-    if (r == 0)
-        remove_older(operation);
-    return r;
+    if (r < 0)
+        return r;
+    record_digest(operation);
+    remove_older(operation);
+    return 0;
 }
 
 static void write_signal_file(struct operation *operation, const struct error *failure)

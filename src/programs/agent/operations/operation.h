@@ -4,8 +4,8 @@
  * continues if the agent ends. It also notifies the workload where that must not wait for an agent.
  *
  * A result is a JSON object with "ok". A failure also has "code", "message" and "cure". Optional:
- * "id", "snapshot", "path", "bytes", "seconds", "frozen_seconds", "phases", "pid", "container_id",
- * "first_process" (of the container), "snapshots", "notes" (warnings for the user),
+ * "id", "snapshot", "digest", "path", "bytes", "seconds", "frozen_seconds", "phases", "pid",
+ * "container_id", "first_process" (of the container), "snapshots", "notes" (warnings for the user),
  * "traffic" (with an object store: the members of `struct store_traffic`, and "seconds"),
  * "differences" (from the source of a snapshot that exists already),
  * "already" (there was nothing to do), "not_running" (no attempt was made, as the container does
@@ -49,6 +49,8 @@ struct operation {
     struct pod_engine engine; /* of a capture */
     struct pod_models models; /* the same */
     struct store *store;
+    bool caches_document; /* the operator names its snapshots, so the cache can do without the store
+                           */
     uint64_t opened_usec; /* when the store was opened */
     char *claim;          /* mount point to be removed at the end; NULL: none */
     pid_t query_pid;      /* child process that reads the pod from the API server */
@@ -133,6 +135,16 @@ bool operation_requires_same_template(const struct operation *operation);
 /* Compares the template of the container with that of a snapshot. "target-template" */
 int operation_check_template(struct operation *operation, const struct snapshot *snapshot,
                              struct error *error);
+
+/* How long an operation waits for an object store, in seconds (storage.c). 0: as any command. */
+struct store_wait {
+    unsigned timeout; /* $STASIS_STORE_TIMEOUT */
+    unsigned outage;  /* as in struct transfer_options */
+};
+
+/* `answer`: of the operator, or NULL. */
+struct store_wait operation_store_wait(const struct order *order, const struct auto_answer *answer,
+                                       const struct agent_settings *settings);
 
 /* Finds and opens the store (storage.c). Closing it adds "traffic" to the result. */
 int operation_open_store(struct operation *operation, struct error *error);

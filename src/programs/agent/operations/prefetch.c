@@ -54,6 +54,12 @@ static int read_snapshot(struct operation *operation, const struct snapshot *sna
     bool into_memory = store_directory(operation->store) != NULL;
     int r = into_memory ? check_memory(operation, snapshot, error) : 0;
 
+    /* This also lowers the priority for I/O, which the kernel derives from the nice value. A
+     * restore may wait for the bytes that a prefetch gets from an object store. */
+    if (into_memory)
+        (void)setpriority(PRIO_PROCESS, 0, LOWEST_PRIORITY);
+    if (operation->caches_document)
+        (void)snapshot_cache_document(snapshot);
     if (r == 0)
         r = snapshot_prefetch(snapshot, NULL, error);
     if (r < 0)
@@ -76,8 +82,6 @@ int operation_prefetch(struct operation *operation, struct error *error)
     struct snapshot *snapshot = NULL;
     int r;
 
-    /* This also lowers the priority for I/O, which the kernel derives from the nice value. */
-    (void)setpriority(PRIO_PROCESS, 0, LOWEST_PRIORITY);
     r = operation_check_prefetch(operation, error);
     if (r == 0)
         r = operation_open_store(operation, error);

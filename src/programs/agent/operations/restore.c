@@ -8,6 +8,7 @@
 #include "base/proc/ending.h"
 #include "base/proc/namespaces.h"
 #include "data/snapshot/snapshot.h"
+#include "data/store/store.h"
 #include "host/container/view.h"
 #include "kube/client/object.h"
 #include "operations/restore/container/restore.h"
@@ -44,6 +45,8 @@ static int check_snapshot_for_pod(void *context, const struct snapshot *snapshot
 {
     struct operation *operation = context;
 
+    if (operation->caches_document)
+        (void)snapshot_cache_document(snapshot);
     if (kube_get(snapshot_manifest(snapshot), "hooks", "answer") && !gate_probe_kind(operation))
         operation_note(operation,
                        "The pod can become Ready before the copy has passed its canary, because "
@@ -108,6 +111,7 @@ static int restore_snapshot(struct operation *operation, struct error *error)
     CLEANUP(free_ptr) char *reference = order_reference(order->id, order->version);
     struct container_restore_request request = operation_restore_request(operation, reference);
     struct container_restore_result result = {0};
+    const struct error *outage;
     int r;
 
     request.progress_file = operation->gate_lock < 0 ? NULL : &operation->gate_lock;
@@ -116,6 +120,10 @@ static int restore_snapshot(struct operation *operation, struct error *error)
         answer_withdraw(operation);
         return r;
     }
+    outage = store_outage(operation->store);
+    if (outage)
+        operation_note(operation, "The snapshot was opened from the cache of the node: %s [%s]",
+                       outage->message, outage->code);
     (void)json_object_set_new(operation->result, "snapshot", json_string(result.reference));
     (void)json_object_set_new(operation->result, "seconds", json_real(result.seconds));
     record_processes(operation, result.pid, result.inner_pid);

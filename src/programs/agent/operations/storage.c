@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -31,6 +32,8 @@
 #include "kube/auto/messages.h"
 #include "kube/client/object.h"
 #include "programs/agent/operations/operation.h"
+
+enum { WAIT_LEAST_SECONDS = 10, WAIT_USUAL_SECONDS = 20, WAIT_MOST_SECONDS = 120 };
 
 static int claim_error(const struct operation *operation, struct error *error, int number,
                        const char *what)
@@ -190,14 +193,40 @@ static int open_claim(struct operation *operation, const struct container_view *
     return 0;
 }
 
-/* A pod waits for its restore or for its first snapshot, and could do without. So these give up
- * sooner than other operations. stasis-transfer inherits the variable from this process. */
-static void limit_wait_for_store(const struct operation *operation)
+/* A pod waits for its restore or for its first snapshot, and could do without. With the label, the
+ * price of that is known: if the store stays away, the pod is at most half a cold start late. But a
+ * server that restarts is worth some seconds in any case. */
+struct store_wait operation_store_wait(const struct order *order, const struct auto_answer *answer,
+                                       const struct agent_settings *settings)
 {
-    CLEANUP(free_ptr) char *seconds = text_format("%u", operation->settings->store_timeout_sec);
+    const unsigned usual =
+        settings->store_timeout_sec ? settings->store_timeout_sec : WAIT_USUAL_SECONDS;
+    unsigned seconds = usual;
 
-    if (operation->order->kind == ORDER_RESTORE || operation->order->starts_source)
-        (void)setenv("STASIS_STORE_TIMEOUT", seconds, 1);
+    if (!answer)
+        return (struct store_wait){.timeout = order->kind == ORDER_RESTORE ? usual : 0};
+    if (answer->cold_seconds && !settings->store_timeout_sec)
+        seconds = MIN(MAX(answer->cold_seconds / 2, WAIT_LEAST_SECONDS), WAIT_MOST_SECONDS);
+    /* A server may need its time to confirm a large pack. */
+    return (struct store_wait){.timeout = order->starts_source ? MAX(seconds, usual) : seconds,
+                               .outage = seconds};
+}
+
+/* Returns whether the operation follows from an answer of the operator. */
+static bool read_operator_answer(const struct operation *operation, struct auto_answer *ret_answer)
+{
+    return (operation->order->question || operation->order->kind == ORDER_PREFETCH) &&
+           auto_answer_parse(kube_annotation(operation->pod, ANNOTATION_AUTO_ANSWER),
+                             kube_uid(operation->pod), ret_answer);
+}
+
+/* stasis-transfer inherits the variable from this process. */
+static void set_store_timeout(unsigned seconds)
+{
+    CLEANUP(free_ptr) char *text = text_format("%u", seconds);
+
+    if (seconds > 0)
+        (void)setenv("STASIS_STORE_TIMEOUT", text, 1);
 }
 
 /* The new version would otherwise keep packs of the one that it replaces. They may be damaged, or
@@ -216,10 +245,16 @@ static bool replaces_tainted_version(const struct operation *operation)
 int operation_open_store(struct operation *operation, struct error *error)
 {
     const struct agent_settings *settings = operation->settings;
+    struct auto_answer answer = {0};
+    const bool labelled = read_operator_answer(operation, &answer);
+    const struct store_wait wait =
+        operation_store_wait(operation->order, labelled ? &answer : NULL, settings);
     const struct store_options options = {
         .scratch = settings->scratch_directory,
         .cache = settings->cache,
         .shares_nothing = replaces_tainted_version(operation),
+        .transfer.outage_seconds = wait.outage,
+        .digest = answer.digest,
         .keys = settings->keys_directory,
         .needs_signature = true,
         .tenant = agent_settings_tenant(settings, operation->container.pod_namespace)};
@@ -236,7 +271,8 @@ int operation_open_store(struct operation *operation, struct error *error)
     }
     url = operation->claim ? text_copy(operation->claim)
                            : agent_settings_store(settings, operation->container.pod_namespace);
-    limit_wait_for_store(operation);
+    set_store_timeout(wait.timeout);
+    operation->caches_document = *answer.digest;
     operation->opened_usec = clock_now_usec();
     return store_open(url, &options, &operation->store, error);
 }

@@ -235,6 +235,25 @@ static void test_target(void **state)
     EXPECT_ROWS(rows);
 }
 
+/* From an object store, only the end of the restore or one of another snapshot cancels it. */
+static void test_downloads_are_shared(void **state)
+{
+    static const struct row rows[] = {
+        {1, "a", ROLE_TARGET, STAGE_PENDING, .effects = "begin a.prefetch web; "},
+        {2, "a", ROLE_TARGET, STAGE_RUNNING, .effects = ""},
+        {3, .ended = "a.main.restore.1", .effects = "cancel a.prefetch; "},
+        {3, .ended = "a.prefetch", .code = "interrupted", .effects = ""},
+        {4, "b", ROLE_OTHER, STAGE_RUNNING, "other", .effects = "begin b.prefetch other; "},
+        {5, "c", ROLE_TARGET, STAGE_RUNNING, .effects = "cancel b.prefetch; "},
+    };
+    struct agent_settings bucket = settings;
+
+    (void)state;
+    bucket.storage_type = STORAGE_S3;
+    bucket.cache.directory = "/cache";
+    expect_rows(&bucket, rows, sizeof rows / sizeof rows[0]);
+}
+
 /* A capture has priority. After it, the prefetch begins again; a finished one does not. */
 static void test_priority(void **state)
 {
@@ -292,6 +311,22 @@ static void test_failures(void **state)
     EXPECT_ROWS(rows);
 }
 
+/* The image may still be on its way when the store is back. */
+static void test_outage(void **state)
+{
+    static const struct row rows[] = {
+        {1, "a", ROLE_OTHER, STAGE_PENDING, "web", .effects = "begin a.prefetch web; "},
+        {2, .ended = "a.prefetch", .code = "store-unreachable",
+         .effects = "count a.prefetch; check a at 4 s; "},
+        {4, "a", ROLE_OTHER, STAGE_PENDING, "web", .effects = "begin a.prefetch web; "},
+        {5, .ended = "a.prefetch", .code = "store-timeout",
+         .effects = "count a.prefetch; check a at 9 s; "},
+    };
+
+    (void)state;
+    EXPECT_ROWS(rows);
+}
+
 static void test_turned_off(void **state)
 {
     static const struct row rows[] = {
@@ -307,10 +342,15 @@ static void test_turned_off(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_requests),   cmocka_unit_test(test_volume_of_the_pod),
-        cmocka_unit_test(test_target),     cmocka_unit_test(test_priority),
-        cmocka_unit_test(test_several),    cmocka_unit_test(test_failures),
+        cmocka_unit_test(test_requests),
+        cmocka_unit_test(test_volume_of_the_pod),
+        cmocka_unit_test(test_target),
+        cmocka_unit_test(test_priority),
+        cmocka_unit_test(test_several),
+        cmocka_unit_test(test_failures),
         cmocka_unit_test(test_turned_off),
+        cmocka_unit_test(test_outage),
+        cmocka_unit_test(test_downloads_are_shared),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -71,10 +71,41 @@ static void test_variables_for_hooks(void **state)
     assert_null(operation_restore_request(&operation, "one").options.hooks.environment);
 }
 
+static void test_wait_for_the_store(void **state)
+{
+    static const struct {
+        enum order_kind kind;
+        int cold_seconds; /* -1: the pod has no label */
+        unsigned setting;
+        struct store_wait expected;
+    } rows[] = {
+        {ORDER_RESTORE, 1, 0, {10, 10}},     {ORDER_RESTORE, 50, 0, {25, 25}},
+        {ORDER_RESTORE, 900, 0, {120, 120}}, {ORDER_RESTORE, 0, 0, {20, 20}},
+        {ORDER_RESTORE, 900, 7, {7, 7}},     {ORDER_PREFETCH, 50, 0, {25, 25}},
+        {ORDER_CAPTURE, 1, 0, {20, 10}},     {ORDER_CAPTURE, 100, 0, {50, 50}},
+        {ORDER_RESTORE, -1, 0, {20, 0}},     {ORDER_RESTORE, -1, 7, {7, 0}},
+        {ORDER_CAPTURE, -1, 7, {0, 0}},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const bool labelled = rows[i].cold_seconds >= 0;
+        const struct order order = {.kind = rows[i].kind,
+                                    .starts_source = labelled && rows[i].kind == ORDER_CAPTURE};
+        const struct auto_answer answer = {.cold_seconds = (unsigned)rows[i].cold_seconds};
+        const struct agent_settings settings = {.store_timeout_sec = rows[i].setting};
+        struct store_wait wait = operation_store_wait(&order, labelled ? &answer : NULL, &settings);
+
+        assert_int_equal(wait.timeout, rows[i].expected.timeout);
+        assert_int_equal(wait.outage, rows[i].expected.outage);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shared_log),
+        cmocka_unit_test(test_wait_for_the_store),
         cmocka_unit_test(test_changed_files),
         cmocka_unit_test(test_variables_for_hooks),
         cmocka_unit_test(test_records_and_logs_are_not_in_the_store),
