@@ -3,10 +3,12 @@
 import base64
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import os
 import re
 import signal
+import socket
 import ssl
 import threading
 
@@ -166,7 +168,7 @@ def asking_all_the_time(cluster):
 
 
 def test_webhook_rollout(bench):
-    """Each pod is prepared while operators come, go and are replaced, and when 200 are created at once"""
+    """Each pod is prepared while operators come, go and are replaced"""
     cluster = bench.cluster
     with asking_all_the_time(cluster) as results:
         for count in (2, 1):
@@ -176,8 +178,34 @@ def test_webhook_rollout(bench):
             wait_until(lambda old=before: not old & set(map(name_of, operators(cluster))), "the old operators to end")
     print(f"# {results.count(True)} of {len(results)} pods were prepared")
     equal(set(results), {True})
+
+
+def test_webhook_input(bench):
+    """What is too large or no review is refused, silent clients are dropped, and 200 at once are answered"""
+    cluster = bench.cluster
+    operator, = operators(cluster)
+    address = (operator["status"]["podIP"], 10250)
+    context = ssl.create_default_context(cadata=bundle_of(cluster))
+
+    def status_of(body, connected=None):
+        with contextlib.closing(http.client.HTTPConnection(*address)) as connection:
+            connection.sock = context.wrap_socket(connected or socket.create_connection(address, 60),
+                                                  server_hostname=f"{OPERATOR}.{AGENT_NAMESPACE}.svc")
+            connection.request("POST", "/", body)
+            return connection.getresponse().status
+
+    equal([status_of(body) for body in ("", "[" * 100000, "[" + "{}," * 87000 + "{}]", " " * (1 << 20))],
+          [400, 400, 400, 413])
+    with contextlib.ExitStack() as stack:
+        for _ in range(64):  # all that it has
+            stack.enter_context(socket.create_connection(address, 60))
+        equal(status_of("{}"), 400)
     with concurrent.futures.ThreadPoolExecutor(200) as pool:
-        equal(list(pool.map(is_prepared, [cluster] * 200)).count(False), 0, "pods of a burst that were missed")
+        burst = [socket.create_connection(address, 60) for _ in range(200)]
+        equal(set(pool.map(status_of, ["{}"] * len(burst), burst)), {400})
+    expect(is_prepared(cluster), "a prepared pod")
+    equal(operators(cluster)[0]["status"]["containerStatuses"][0]["restartCount"],
+          operator["status"]["containerStatuses"][0]["restartCount"], "restarts")
 
 
 def test_webhook_with_helm(bench):
@@ -204,8 +232,9 @@ def test_webhook_with_helm(bench):
                    "a new caBundle")
     finally:
         helm("upgrade", "--install")
+        bench.agents.wait()
     expect(is_prepared(cluster), "a webhook for all namespaces")
 
 
 SHORT = [test_webhook_faults]
-LONG = [*SHORT, test_webhook_reason, test_webhook_rollout, test_webhook_with_helm]
+LONG = [*SHORT, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_with_helm]

@@ -92,7 +92,8 @@ struct http_connection *http_connection_new(struct http_connections *connections
         return NULL;
     /* At the limit, libmicrohttpd accepts no more connections. Room is made before that, so that
      * idle clients can't lock out others, such as the kubelet with its probes. */
-    if (connections->count >= HTTP_CONNECTIONS_MAXIMUM - HTTP_CONNECTIONS_SPARE)
+    if (!connections->queues &&
+        connections->count >= HTTP_CONNECTIONS_MAXIMUM - HTTP_CONNECTIONS_SPARE)
         close_excess_connection(connections);
     next = allocate(sizeof *next);
     *next = (struct http_connection){.handle = connection,

@@ -22,6 +22,7 @@ struct http_connection;
 struct http_connections {
     struct http_connection *list[HTTP_CONNECTIONS_MAXIMUM];
     size_t count;
+    bool queues; /* none is kept free: at the limit, further clients wait in the kernel's queue */
 };
 
 /* Registers a new connection, and closes another one if few are left. NULL: the maximum is reached.

@@ -79,9 +79,13 @@ static void serve_clients(struct http_listener *server)
 {
     MHD_UNSIGNED_LONG_LONG timeout = 0;
     uint64_t now = loop_now(server->loop);
+    bool was_full = server->connections.count == HTTP_CONNECTIONS_MAXIMUM;
 
     http_connections_expire(&server->connections, now);
     (void)MHD_run(server->daemon);
+    /* It accepts connections again only in the run after the one that has made room. */
+    if (was_full)
+        (void)MHD_run(server->daemon);
     if (MHD_get_timeout(server->daemon, &timeout) != MHD_YES)
         loop_timer_set(server->timer, LOOP_NEVER);
     else
@@ -268,6 +272,7 @@ int http_listener_new(const struct http_listener_options *options, struct http_l
     server->context = options->context;
     server->private_key = options->private_key;
     server->certificate = options->certificate;
+    server->connections.queues = options->queues;
     r = server_listen(server, options->address, error);
     if (r == 0)
         r = join_loop(server, error);

@@ -39,6 +39,8 @@ struct http_listener_options {
     const struct http_handler *handler;
     void *context;
     const char *private_key, *certificate; /* for TLS, in PEM; have to stay valid. NULL: no TLS */
+    bool queues; /* for bursts of short requests, where no probes come: at the limit of connections,
+                    further clients wait, and none loses its connection */
 };
 
 /* Creates a server that accepts connections as soon as the loop runs. */

@@ -83,6 +83,7 @@ static int listen_for_reviews(struct webhook *webhook, struct loop *loop, struct
                                                  .error_code = "operator-listen",
                                                  .handler = &handler,
                                                  .context = webhook,
+        .queues = true,
                                                  .private_key = webhook_key_private(webhook->key),
                                                  .certificate =
                                                      webhook_key_certificate(webhook->key)};
