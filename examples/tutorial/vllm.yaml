@@ -15,7 +15,7 @@ spec:
     spec:
       containers:
         - name: main
-          image: vllm/vllm-openai:v0.35.0
+          image: vllm/vllm-openai:v0.36.0
           command: [vllm, serve, /models/Qwen3-0.6B, --enable-sleep-mode]
           ports:
             - {name: http, containerPort: 8000}

@@ -16,8 +16,14 @@ spec:
     spec:
       containers:
         - name: main
-          image: vllm/vllm-openai:v0.35.0
+          image: vllm/vllm-openai:v0.36.0
           command: [vllm, serve, /models/Qwen3-0.6B, --served-model-name, qwen, --enable-sleep-mode]
+          # Not for Stasis, but for any rollout that is to lose no request: a deleted pod serves
+          # until the nodes send it no more, and then finishes those that it has.
+          args: [--shutdown-timeout, "15"]
+          lifecycle:
+            preStop:
+              sleep: {seconds: 10}
           ports:
             - {name: http, containerPort: 8000}
           readinessProbe:

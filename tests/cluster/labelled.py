@@ -47,22 +47,22 @@ def log_of(cluster, pod):
     return cluster.logs_so_far(name_of(pod), NAMESPACE)
 
 
-def settled(cluster, name):
+def settled(cluster, name, timeout=90):
     """The pods of a Deployment, when all are Ready and have a result. None has been restarted."""
-    pods = [cluster.wait_for("pod", name_of(pod), lambda one: state_of(one) in RESULTS, NAMESPACE)
-            for pod in servers.wait_rollout(cluster, name)]
+    pods = [cluster.wait_for("pod", name_of(pod), lambda one: state_of(one) in RESULTS, NAMESPACE, timeout)
+            for pod in servers.wait_rollout(cluster, name, timeout)]
     equal({pod["status"]["containerStatuses"][0]["restartCount"] for pod in pods}, {0}, "restarts")
     return pods
 
 
-def scale(cluster, name, replicas):
+def scale(cluster, name, replicas, timeout=90):
     """Returns the new pods, settled."""
     before = set(map(name_of, servers.pods_of(cluster, name)))
     kubectl(cluster, "scale", f"deployment/{name}", f"--replicas={replicas}")
     if replicas == 0:
         wait_until(lambda: not cluster.list("pods", NAMESPACE, f"app={name}"), f"the pods of {name} to be gone")
         return []
-    return [pod for pod in settled(cluster, name) if name_of(pod) not in before]
+    return [pod for pod in settled(cluster, name, timeout) if name_of(pod) not in before]
 
 
 def expect_states(cluster, pods, *states):

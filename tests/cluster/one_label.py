@@ -21,6 +21,7 @@ import labelled  # noqa: E402
 import new_node  # noqa: E402
 import policy  # noqa: E402
 import product  # noqa: E402
+import real_vllm  # noqa: E402
 import server_images  # noqa: E402
 import store_bench  # noqa: E402
 import store_outages  # noqa: E402
@@ -51,8 +52,8 @@ def startup_probe_of(cluster, deployment):
     return admitted(cluster, "-", input=json.dumps(pod))[0]["spec"]["containers"][0].get("startupProbe")
 
 
-def install(bench, features=None, **auto):
-    bench.install(features={"auto": {"enabled": True, **auto}, **(features or {})})
+def install(bench, features=None, via=None, **auto):
+    bench.install(via, features={"auto": {"enabled": True, **auto}, **(features or {})})
     # A policy or webhook comes and goes some moments after its object.
     made = with_label(servers.deployment("any", "any"))
     wait_until(lambda: bool(startup_probe_of(bench.cluster, made)) == auto.get("admission", True), "the policy")
@@ -303,22 +304,6 @@ def completion_of(cluster, pod):
     return json.loads(servers.request(cluster, pod, "/v1/completions", {"prompt": "Once", "temperature": 0}))["choices"]
 
 
-def test_vllm(bench):
-    """A server with the routes of vLLM is prepared for its checkpoint; the source and its copy are woken"""
-    cluster = bench.cluster
-    with deployed(cluster, vllm_deployment(cluster, "vllm")):
-        source, = settled(cluster, "vllm")
-        expect_states(cluster, [source], "saved")
-        contains(log_of(cluster, source).partition("POST /checkpoint/prepare")[2], "POST /checkpoint/restore")
-        contains((servers.process_of(cluster, source, "vllm") / "environ").read_text(), "VLLM_NO_USAGE_STATS=1")
-        copy, = scale(cluster, "vllm", 2)
-        contains(log_of(cluster, copy), "POST /checkpoint/restore")
-        for pod in (source, copy):
-            state = engine_state(cluster, pod)
-            equal((state["asleep"], state["born"]), (False, name_of(source)))
-        equal(completion_of(cluster, copy), completion_of(cluster, source))
-
-
 def test_killed_while_asleep(bench):
     """A prepared source is not Ready. When its operation is killed, it is woken, and serves"""
     cluster = bench.cluster
@@ -547,7 +532,7 @@ def test_container_hooks(bench):
     container_hooks.check_all(bench.cluster)
 
 
-SHORT = [test_other_weights, test_canary, test_vllm, test_examples, test_webhook, new_node.test_new_node,
+SHORT = [*real_vllm.SHORT, test_other_weights, test_canary, test_examples, test_webhook, new_node.test_new_node,
          *label_status.SHORT]
 # The last ones change the chart's values.
 LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,

@@ -17,6 +17,8 @@ CUDA_LAYERS = "localhost/cuda-server:layers"
 CUDA_PRELOAD = "localhost/cuda-server:preload"
 LLAMA = "localhost/llama-server:1"
 VLLM = "localhost/like-vllm:1"
+REAL_VLLM = "localhost/vllm:1"
+VLLM_FOLDER = "/opt/vllm"
 OWN_LIBRARY = "/opt/own/libown.so"
 LAYER_COUNT = 70
 
@@ -69,6 +71,16 @@ def vllm_recipe():
     return server_recipe([images.tar_of([("bin/vllm", (stand_in.directory() / "vllm").read_bytes())])], "/bin/vllm")
 
 
+def real_vllm_recipe():
+    """Pods mount the folder of `fetch-test-runtimes vllm`. On a processor, vLLM asks lscpu."""
+    columns = re.search(r"=> (\S+/libsmartcols\S+)", machine.run("ldd", "/usr/bin/lscpu").stdout)[1]
+    paths = [pathlib.Path(name).parent.resolve() / pathlib.Path(name).name for name in ("/usr/bin/lscpu", columns)]
+    files = [(str(path)[1:], path.read_bytes()) for path in paths]
+    layer = images.tar_of([*files, ("usr/bin/env", "/bin/env")])
+    return images.Recipe([images.busybox_layer(), c_library_layer(), layer], [], user="1000:1000",
+                         environment=[images.PATH.replace("=", f"={VLLM_FOLDER}/bin:")])
+
+
 def llama_recipe():
     folder = pathlib.Path(Programs().fetched("fetch-test-runtimes", "llama-server"))
     files = [(f"opt/llama/{path.relative_to(folder)}", path.read_bytes()) for path in sorted(folder.glob("*/*"))]
@@ -76,7 +88,8 @@ def llama_recipe():
 
 
 RECIPES = {CUDA: functools.partial(cuda_recipe, "1"), CUDA_NEXT: functools.partial(cuda_recipe, "2"),
-           CUDA_LAYERS: layers_recipe, CUDA_PRELOAD: preload_recipe, LLAMA: llama_recipe, VLLM: vllm_recipe}
+           CUDA_LAYERS: layers_recipe, CUDA_PRELOAD: preload_recipe, LLAMA: llama_recipe, VLLM: vllm_recipe,
+           REAL_VLLM: real_vllm_recipe}
 
 
 def key():

@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: Apache-2.0
+"""examples/vllm/deployment.yaml with the real vLLM, on the processor (tests/engines/cpu)."""
+import http.client
+import json
+import threading
+
+import servers  # before all that it makes to be found
+
+import policy
+import product
+import server_images
+from api import connect_inside, wait_until
+from harness import contains, equal, expect, stores
+from labelled import apply, expect_states, kubectl, log_of, name_of, scale, settled, snapshot_of, state_of
+from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of
+
+NAME, PORT = "qwen", 8000
+QUESTION = {"model": NAME, "prompt": "The capital of France is", "max_tokens": 2, "temperature": 0, "logprobs": 3}
+LOADING = "Loading weights took"
+START_SECONDS = 600  # for a cold start and a save, while other suites use the processors
+
+
+def example(cluster):
+    """Its Deployment and Service, with what has to differ here. The nodes get the image, and the claims are made."""
+    folder = stores.runtime("vllm")
+    cluster.claim_folder("models", folder / "model", NAMESPACE)
+    # In an image, each node would have to unpack it.
+    cluster.claim_folder("vllm", folder, NAMESPACE)
+    deployment, service = policy.documents(kubectl(cluster, "create", "--dry-run=client", "--output=json", "--filename",
+                                                   product.SOURCE / "examples/vllm/deployment.yaml").stdout)
+    spec, container = spec_of(deployment), container_of(deployment)
+    container["image"] = cluster.load(server_images.REAL_VLLM)
+    container["command"][container["command"].index("/models/Qwen3-0.6B")] = "/models"
+    del container["resources"]["limits"]["nvidia.com/gpu"]
+    spec["volumes"].append({"name": "vllm", "persistentVolumeClaim": {"claimName": "vllm"}})
+    container["volumeMounts"].append({"name": "vllm", "mountPath": server_images.VLLM_FOLDER, "readOnly": True})
+    restricted = servers.deployment(NAME, "")
+    spec["securityContext"] = spec_of(restricted)["securityContext"]
+    container["securityContext"] = container_of(restricted)["securityContext"]
+    return deployment, service
+
+
+def request(cluster, address, path, body=None):
+    """The JSON of an answer. It is asked from a node, where the address of a Service leads somewhere."""
+    connection = http.client.HTTPConnection(address, PORT)
+    connection.sock = connect_inside(cluster.nodes["n1"].holder.pid, (address, PORT))
+    try:
+        connection.sock.settimeout(START_SECONDS)
+        connection.request("POST" if body else "GET", path, body and json.dumps(body),
+                           {"Content-Type": "application/json"})
+        answer = connection.getresponse()
+        if answer.status != 200:
+            raise http.client.HTTPException(f"{path}: status {answer.status}: {answer.read(300)}")
+        return json.load(answer)
+    finally:
+        connection.close()
+
+
+def completion(cluster, address):
+    """Its text and log-probabilities."""
+    return json.dumps(request(cluster, address, "/v1/completions", QUESTION)["choices"])
+
+
+def service_address(cluster):
+    return cluster.get("service", NAME, NAMESPACE)["spec"]["clusterIP"]
+
+
+def try_completion(cluster, address):
+    """None while a Service has no endpoint."""
+    try:
+        return completion(cluster, address)
+    except ConnectionRefusedError:
+        return None
+
+
+class Client:
+    """Asks the Service ten times a second, each time over a new connection, and repeats nothing. A completion
+    takes much processor time, so most requests are for the list of models."""
+
+    def __init__(self, cluster):
+        self.cluster, self.address = cluster, service_address(cluster)
+        self.count, self.answers, self.errors = 0, set(), []
+        self.alone = threading.Lock()  # in a batch with another request, the roundings are different
+        self.closed = threading.Event()
+        self.thread = threading.Thread(target=self.run)
+
+    def __enter__(self):
+        self.answers.add(wait_until(lambda: try_completion(self.cluster, self.address), "an endpoint of the Service"))
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.closed.set()
+        self.thread.join()
+
+    def complete(self, address):
+        with self.alone:
+            self.answers.add(completion(self.cluster, address))
+
+    def run(self):
+        while not self.closed.wait(0.1):
+            self.count += 1
+            try:
+                if self.count % 30:
+                    request(self.cluster, self.address, "/v1/models")
+                else:
+                    self.complete(self.address)
+            except Exception as error:  # whatever it is, the request is lost
+                self.errors.append(f"request {self.count}: {error!r}")
+
+
+def expect_one_cold_start(cluster, client, pods, length):
+    """Each of the pods answers, with this length of its context."""
+    expect_states(cluster, pods, "saved", "restored", "restored")
+    for pod in pods:
+        equal(LOADING in log_of(cluster, pod), state_of(pod) == "saved", f"whether {name_of(pod)} has loaded a model")
+        client.complete(pod["status"]["podIP"])
+        equal(request(cluster, pod["status"]["podIP"], "/v1/models")["data"][0]["max_model_len"], length)
+    print(f"# Ready after {sorted((round(servers.seconds_until_ready(pod)), state_of(pod)) for pod in pods)}")
+
+
+def test_vllm(bench):
+    """The example's vLLM is saved once and restored twice, also after a new argument. A client loses no request"""
+    cluster = bench.cluster
+    deployment, service = example(cluster)
+    try:
+        apply(cluster, deployment, service)
+        source, = settled(cluster, NAME, START_SECONDS)
+        expect_states(cluster, [source], "saved")
+        contains(log_of(cluster, source).partition("POST /checkpoint/prepare")[2], "POST /checkpoint/restore")
+        contains((servers.process_of(cluster, source, "python3.13") / "environ").read_text(), "VLLM_NO_USAGE_STATS=1")
+        first = name_of(snapshot_of(cluster, source, state="Ready"))
+        expect(f"{first}.v1" in bench.store(NAMESPACE).versions(), "the snapshot in the bucket")
+        equal(cluster.list("pvc", AGENT_NAMESPACE), [], "claims for snapshots")
+
+        with Client(cluster) as client:
+            pods = [source, *scale(cluster, NAME, 3, START_SECONDS)]
+            equal({pod["spec"]["nodeName"] for pod in pods}, {"n1", "n2"})
+            expect_one_cold_start(cluster, client, pods, 8192)
+
+            deployment["spec"]["replicas"] = 3
+            container_of(deployment)["args"] += ["--max-model-len", "4096"]
+            apply(cluster, deployment)
+            later = settled(cluster, NAME, START_SECONDS)
+            expect_one_cold_start(cluster, client, later, 4096)
+            second = name_of(snapshot_of(cluster, later[0], state="Ready", restores=2, coldStarts=1))
+            expect(second != first, "another snapshot")
+            for pod in pods:
+                cluster.wait_gone("pod", name_of(pod), NAMESPACE)
+    finally:
+        kubectl(cluster, "delete", "deployment,service", NAME, "--ignore-not-found")
+    equal(client.errors, [], f"errors in {client.count} requests")
+    equal(len(client.answers), 1, f"different answers in {client.answers}")
+    contains(client.answers.pop(), " Paris.")
+    print(f"# the client has sent {client.count} requests")
+
+
+SHORT = [test_vllm]
