@@ -111,7 +111,7 @@ def test_trouble_and_cure(bench):
 
 
 def test_drain(bench):
-    """A pod that is deleted during its save raises no warning, and the next one is saved"""
+    """A pod that is deleted during its save raises no warning, and the next one is saved. Nor does a new argument"""
     cluster = bench.cluster
     agent_faults.halt_operations(cluster, bench.agents, "capture-stage")
     try:
@@ -131,7 +131,11 @@ def test_drain(bench):
     expect_row(cluster, name, False, "Pending")
     expect_states(cluster, scale(cluster, "drained", 1), "saved")
     expect_row(cluster, name, True, "Ready")
-    equal(warnings_of(cluster, "drained", name), [], "warnings")
+    kubectl(cluster, "patch", "deployment/drained", "--type=json", "--patch",
+            '[{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "more"}]')
+    changed = name_of(snapshot_of(cluster, settled(cluster, "drained")[0], state="Ready"))
+    expect(changed != name, "another id")
+    equal(warnings_of(cluster, "drained", name, changed), [], "warnings")
     cluster.delete("deployment", "drained", NAMESPACE)
 
 
