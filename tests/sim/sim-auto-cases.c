@@ -367,7 +367,7 @@ static void test_unknown_owner_keeps_it_until_idle(void **state)
     fake_server_put(cluster->server, PODS, "p0", NULL);
     run_msec(cluster, 7190000);
     assert_string_equal(kube_text(object_of(cluster), "status", "state"), "Ready");
-    run_msec(cluster, 20000);
+    run_msec(cluster, 30000);
     assert_string_equal(kube_text(object_of(cluster), "status", "state"), "Removing");
     assert_int_equal(fake_server_count(cluster->server, JOBS), 1);
     assert_int_equal(count_events(cluster, "Expired"), 1);
@@ -439,10 +439,10 @@ static void test_purge_waits_for_readers(void **state)
     assert_int_equal(kube_number(object_of(cluster), "status", "snapshot", "purgedUpTo"), 1);
     fake_server_put(cluster->server, JOBS, kube_name(fake_server_object(cluster->server, JOBS, 0)),
                     NULL);
-    report(cluster, 3, ID, AUTO_WAITING);
+    report(cluster, 3, ID, AUTO_SCHEDULED);
     run_msec(cluster, 600000);
     assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
-    /* A deletion waits, too. */
+    /* A deletion waits, too, even for a pod that has only its early answer. */
     fake_server_delete(cluster->server, OBJECTS, ID);
     run_msec(cluster, 600000);
     assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
@@ -478,7 +478,7 @@ static void test_numbers_outlive_the_object(void **state)
     fake_server_put(cluster->server, PODS, "p1", NULL);
     fake_server_put(cluster->server, PODS, "p2", NULL); /* the only one that knows of version 2 */
     fake_server_delete(cluster->server, OBJECTS, ID);
-    run_msec(cluster, 1000);
+    run_msec(cluster, 11000);
     assert_string_equal(complete_job(cluster), ID);
     report(cluster, 3, ID, AUTO_WAITING);
     run_msec(cluster, 1000);

@@ -14,7 +14,7 @@
 #define RECHECK_USEC ((int64_t)3600 * 1000000)
 /* A pod that has not reported the result of its restore by then has lost its agent. */
 #define READER_USEC ((int64_t)3600 * 1000000)
-/* After this time, the cache shows the answers that name the version before a new one. */
+/* After this time, the cache shows all answers that name a version which was given up. */
 #define CACHE_USEC ((int64_t)10 * 1000000)
 
 static const struct kube_resource owning_sets = {"apps/v1", "replicasets"},
@@ -132,17 +132,20 @@ static void plan_again_at(struct plan *plan, int64_t date_usec)
         plan->again_usec = usec;
 }
 
-/* Whether a pod may be reading a version that has been given up at `since_usec`. `current`: the
- * version that stays. If there is none, a pod that only reads ahead starts cold in any case. */
+/* Whether a pod may read a version that was given up at `since_usec`, now or when its container
+ * starts. `current`: the version that stays; 0: none. */
 static bool await_readers(struct plan *plan, const struct auto_facts *facts, uint64_t current,
                           int64_t since_usec)
 {
+    if (plan->now_usec < since_usec + CACHE_USEC) {
+        plan_again_at(plan, since_usec + CACHE_USEC);
+        return true;
+    }
     for (size_t i = 0; i < facts->pod_count && plan->now_usec < since_usec + READER_USEC; i++) {
         const struct auto_pod *pod = facts->pods[i];
 
         if (!pod->ended && pod->answered && pod->answer.action == AUTO_RESTORE &&
-            pod->answer.version != current && pod->report.state < AUTO_RESTORED &&
-            (current || pod->report.state != AUTO_SCHEDULED)) {
+            pod->answer.version != current && pod->report.state < AUTO_RESTORED) {
             plan_again_at(plan, since_usec + READER_USEC);
             return true;
         }
@@ -158,10 +161,8 @@ bool auto_purge_plan(struct plan *plan, const struct auto_status *status,
     if (settings->storage_type == STORAGE_PVC || !operator_deletes_snapshots(settings) ||
         version->number <= version->purged + 1)
         return false;
-    if (plan->now_usec < version->saved_usec + CACHE_USEC)
-        plan_again_at(plan, version->saved_usec + CACHE_USEC);
-    else if (!await_readers(plan, facts, version->number, version->saved_usec) &&
-             snapshot_purge_plan(plan, facts->id, version->number - 1, settings))
+    if (!await_readers(plan, facts, version->number, version->saved_usec) &&
+        snapshot_purge_plan(plan, facts->id, version->number - 1, settings))
         changes_status(
             plan->changes, &auto_snapshot_resource, plan->object,
             json_build("{s{sI}}", "snapshot", "purgedUpTo", (json_int_t)(version->number - 1)));
