@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Simulated hosts for daemons: namespaces that a sleeping process holds, and a control group in every
 hierarchy. A daemon is known by the file of its process id, so that another program finds it."""
+import glob
 import json
 import os
 import pathlib
@@ -123,7 +124,9 @@ class Daemon:
         pid = self.pid
         if pid is not None:
             os.kill(pid, number)
-            machine.wait_until(lambda: not machine.alive(pid), f"the end of {self.name}", 60)
+            # Its ports stay in use until the last thread has ended, which may not be the first.
+            machine.wait_until(lambda: not any(machine.alive(os.path.basename(task)) for task in
+                                               glob.glob(f"/proc/{pid}/task/*")), f"the end of {self.name}", 60)
         self.record.unlink(missing_ok=True)
         CHILDREN[:] = [child for child in CHILDREN if child.poll() is None]
 

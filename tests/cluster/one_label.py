@@ -392,7 +392,7 @@ def admission_objects(cluster):
     return cluster.kubectl("get", "mutatingwebhookconfigurations,mutatingadmissionpolicies", "--output=name").stdout
 
 
-def test_webhook(bench):
+def test_webhook_shapes(bench):
     """The webhook prepares pods as `shape --auto` does"""
     expect_same_pods(bench.cluster)
 
@@ -532,8 +532,8 @@ def test_container_hooks(bench):
     container_hooks.check_all(bench.cluster)
 
 
-SHORT = [*real_vllm.SHORT, test_other_weights, test_canary, test_examples, test_webhook, new_node.test_new_node,
-         *label_status.SHORT]
+SHORT = [*real_vllm.SHORT, test_other_weights, test_canary, test_examples, test_webhook_shapes,
+         new_node.test_new_node, *label_status.SHORT]
 # The last ones change the chart's values.
 LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,
         test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.LONG,
