@@ -69,7 +69,7 @@ static void test_others_are_allowed_as_they_are(void **state)
 {
     static const char *const changes[] = {
         "{\"kind\": \"Deployment\"}",
-        "{\"metadata\": {\"labels\": {\"" LABEL_AUTO "\": \"false\"}}}",
+        "{\"metadata\": {\"labels\": {\"nvidia.com/snapshot-auto\": \"false\"}}}",
         "{\"metadata\": {\"labels\": null}}",
         "{\"metadata\": {\"annotations\": []}}",
         "{\"spec\": {\"os\": {\"name\": \"windows\"}}}",
@@ -98,8 +98,7 @@ static void test_no_review_has_no_answer(void **state)
         "[]",
         "{\"apiVersion\": \"admission.k8s.io/v1\", \"kind\": \"AdmissionReview\", \"request\": {",
         "{\"apiVersion\": \"admission.k8s.io/v1\", \"kind\": \"AdmissionReview\", \"request\": {}}",
-        "{\"apiVersion\": \"admission.k8s.io/v1\", \"kind\": \"Pod\", \"request\": {\"uid\": "
-        "\"u\"}}",
+        "{\"apiVersion\":\"admission.k8s.io/v1\",\"kind\":\"Pod\",\"request\":{\"uid\":\"u\"}}",
         "{\"apiVersion\": \"v1\", \"kind\": \"AdmissionReview\", \"request\": {\"uid\": \"u\"}}"};
 
     (void)state;

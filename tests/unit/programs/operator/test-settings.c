@@ -62,6 +62,19 @@ static void test_times_of_the_label(void **state)
     }
 }
 
+static void test_webhook_needs_all_keys(void **state)
+{
+    struct operator_settings settings;
+
+    (void)state;
+    assert_true(read_text("auto: {webhook: {name: a, host: b}}", &settings, NULL) < 0);
+    assert_true(read_text("auto: {webhook: {name: a, agentImage: c}}", &settings, NULL) < 0);
+    assert_int_equal(
+        read_text("auto: {webhook: {name: a, host: b, agentImage: c}}", &settings, NULL), 0);
+    assert_string_equal(settings.webhook_image, "c");
+    operator_settings_done(&settings);
+}
+
 /* The blocks that the documents of ChReK and Dynamo Snapshot print. */
 static void test_documents(void **state)
 {
@@ -140,7 +153,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_defaults), cmocka_unit_test(test_times_of_the_label),
-        cmocka_unit_test(test_documents), cmocka_unit_test(test_refused)};
+        cmocka_unit_test(test_webhook_needs_all_keys), cmocka_unit_test(test_documents),
+        cmocka_unit_test(test_refused)};
     int fd = mkstemp(path);
 
     if (fd < 0)
