@@ -13,7 +13,7 @@
 #include "kube/client/object.h"
 #include "programs/agent/operations/notify.h"
 
-enum { POLL_LEAST_MSEC = 20, POLL_MOST_MSEC = 500, REASON_MAXIMUM = 1000 };
+enum { POLL_LEAST_MSEC = 20, POLL_MOST_MSEC = 100, REASON_MAXIMUM = 1000 };
 
 /* This polls, because containerd 1.7 delivers each event of a container to one client only, and
  * that must be the kubelet. A container that needs an image comes minutes later, so the pause grows
