@@ -186,7 +186,7 @@ def check_pull(site):
 def check_short_pull(site):
     """The prefetch has all of the snapshot on its way when the restore begins."""
     source, size = site.save("hasty")
-    site.link.paces["down"].rate = size / 12
+    site.link.set_total_rate(size / 12)
     site.start_pulling("hasty-copy")
     wait_until(lambda: site.bytes_read() > size / 4, "a part of the snapshot")
     site.finish_pulling("hasty-copy")

@@ -350,9 +350,7 @@ class Link:
                  address="127.0.0.1"):
         self.server, self.connection_rate, self.skew = server, connection_rate, skew
         self.delay, self.stall_one_in, self.stall = delay, stall_one_in, stall
-        self.paces = {"up": Pace(total_rate), "down": Pace(total_rate)}
-        slowest = min((rate for rate in (connection_rate, total_rate) if rate), default=1e9)
-        self.piece = min(LARGEST_PIECE, max(1024, int(slowest / 40)))
+        self.set_total_rate(total_rate)
         self.random = random.Random(seed)
         self.lock = threading.RLock()
         self.requests, self.rules, self.connections = [], [], set()
@@ -444,6 +442,11 @@ class Link:
                 connection.end()
 
     # --- what tests call ---
+
+    def set_total_rate(self, total_rate):
+        self.paces = {"up": Pace(total_rate), "down": Pace(total_rate)}
+        slowest = min((rate for rate in (self.connection_rate, total_rate) if rate), default=1e9)
+        self.piece = min(LARGEST_PIECE, max(1024, int(slowest / 40)))
 
     def inject(self, fault, one_in=1, times=None, method=None, kind=None, when=lambda request: True):
         """Gives one in `one_in` of the matching requests a fault of FAULTS, at most `times` times. `fault` may

@@ -90,11 +90,15 @@ static void hedge_job(struct scheduler *scheduler, struct job *job, uint64_t now
     scheduler->totals->counters.hedges++;
 }
 
-static bool run_is_silent(const struct run *run, uint64_t usec, uint64_t now_usec)
+/* Only since a time when the whole store was silent. Otherwise the link may just be full, and more
+ * requests would make that worse. */
+static bool run_is_silent(const struct run *run, uint64_t now_usec)
 {
     const struct watch *watch = &run->attempt.wire->watch;
 
-    return !run->shared && watch->kind != WAIT_NONE && watch_silent_usec(watch, now_usec) >= usec;
+    return !run->shared && watch->kind != WAIT_NONE &&
+           watch_silent_usec(watch, now_usec) >= SILENT_USEC &&
+           watch->alive_usec <= run->scheduler->stalled_usec;
 }
 
 /* A server that comes back may never answer what it got while it was away. So a silent read gets a
@@ -109,7 +113,7 @@ static void renew_silent_read(struct scheduler *scheduler, struct job *job, uint
             oldest = run;
         }
     }
-    if (!oldest || !run_is_silent(oldest, SILENT_USEC, now_usec))
+    if (!oldest || !run_is_silent(oldest, now_usec))
         return;
     /* The newest waits for work of the oldest, such as the login at a registry. It takes that over,
      * and gets more time for it. */
@@ -119,7 +123,7 @@ static void renew_silent_read(struct scheduler *scheduler, struct job *job, uint
         run_abandon(oldest);
         job->takeovers++;
     }
-    if (!run_is_silent(newest, SILENT_USEC, now_usec))
+    if (!run_is_silent(newest, now_usec))
         return;
     if (newest != oldest)
         run_abandon(newest);
@@ -130,6 +134,8 @@ static void renew_silent_read(struct scheduler *scheduler, struct job *job, uint
 
 static void renew_silent_reads(struct scheduler *scheduler, uint64_t now_usec)
 {
+    if (usec_since(scheduler->progress_usec, now_usec) >= SILENT_USEC)
+        scheduler->stalled_usec = now_usec;
     for (struct job *job = scheduler->begun; job; job = job->next) {
         if (!job->finished && !job->decided && !job_is_ordered(job) &&
             job->command->verb != TRANSFER_OBJECT_PUT && job->not_before_usec <= now_usec)

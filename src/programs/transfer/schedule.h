@@ -66,6 +66,7 @@ struct scheduler {
 
     enum store_health health;
     uint64_t progress_usec; /* of any job */
+    uint64_t stalled_usec;  /* when no job had advanced for seconds, the last time (hedge.c) */
 };
 
 enum { HEDGE_COST = 10, HEDGE_CREDIT_MAXIMUM = 8 * HEDGE_COST /* each job earns 1 */ };
