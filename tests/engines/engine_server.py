@@ -24,6 +24,7 @@ class Machine:
 
     def __init__(self, folder):
         self.folder = pathlib.Path(folder)
+        self.timeout = COMMAND_TIMEOUT
         config = self.folder / "machine"
         config.write_text("")
         self.environment = {**os.environ, "LD_LIBRARY_PATH": program("tests/lib/fake-cuda"),
@@ -35,7 +36,7 @@ class Machine:
 
     def call(self, *arguments):
         return subprocess.run(self.command(*arguments), env=self.environment, stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True, timeout=COMMAND_TIMEOUT, check=False)
+                              capture_output=True, text=True, timeout=self.timeout, check=False)
 
     def must(self, *arguments):
         done = self.call(*arguments)

@@ -21,6 +21,10 @@ foreach name, run : {
     depends: [snapshotctl, stasis_plugin, fake_cuda, fake_nvml, engine_servers])
 endforeach
 
+test('engines-real', python,
+  args: [harness, files('real-engines.py'), '--criu', get_option('criu_prefix') / 'criu'],
+  protocol: 'tap', timeout: 1800, suite: 'root-long', depends: [snapshotctl, stasis_plugin])
+
 test('engines-hooks-container', python,
   args: [harness, files('hooks-container.py'), '--criu', get_option('criu_prefix') / 'criu'],
   protocol: 'tap', timeout: 600, suite: 'engines',

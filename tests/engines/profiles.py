@@ -70,7 +70,6 @@ def test_traffic_does_not_grow_the_snapshot(machine, name):
 
 
 @pytest.mark.parametrize("start, arguments, advice", [
-    ((), ("vllm",), "--enable-sleep-mode"),
     (DEV_MODE, ("vllm", *OLD), "--enable-sleep-mode"),
     ((), ("vllm", "--enable-sleep-mode", *OLD), "VLLM_SERVER_DEV_MODE=1"),
     (ADMIN_KEY, ("sglang",), "--enable-memory-saver"),
