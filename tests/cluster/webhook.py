@@ -46,6 +46,11 @@ def operators(cluster):
     return cluster.list("pods", AGENT_NAMESPACE, "app.kubernetes.io/component=snapshot-operator")
 
 
+def only_operator(cluster):
+    """That of an earlier test may still be ending."""
+    return wait_until(lambda: len(pods := operators(cluster)) == 1 and pods[0], "a single operator")
+
+
 def run_operators(cluster, count):
     in_release(cluster, "scale", f"deployment/{OPERATOR}", f"--replicas={count}")
     wait_until(lambda: list(map(is_ready, operators(cluster))) == [True] * count, "the operators")
@@ -82,7 +87,7 @@ def down(cluster):
 
 @contextlib.contextmanager
 def hanging(cluster):
-    pid = int(servers.process_of(cluster, operators(cluster)[0], OPERATOR[:15]).name)
+    pid = int(servers.process_of(cluster, only_operator(cluster), OPERATOR[:15]).name)
     os.kill(pid, signal.SIGSTOP)
     try:
         yield
@@ -183,7 +188,7 @@ def test_webhook_rollout(bench):
 def test_webhook_input(bench):
     """What is too large or no review is refused, silent clients are dropped, and 200 at once are answered"""
     cluster = bench.cluster
-    operator, = operators(cluster)
+    operator = only_operator(cluster)
     address = (operator["status"]["podIP"], 10250)
     context = ssl.create_default_context(cadata=bundle_of(cluster))
 
@@ -204,7 +209,7 @@ def test_webhook_input(bench):
         burst = [socket.create_connection(address, 60) for _ in range(200)]
         equal(set(pool.map(status_of, ["{}"] * len(burst), burst)), {400})
     expect(is_prepared(cluster), "a prepared pod")
-    equal(operators(cluster)[0]["status"]["containerStatuses"][0]["restartCount"],
+    equal(only_operator(cluster)["status"]["containerStatuses"][0]["restartCount"],
           operator["status"]["containerStatuses"][0]["restartCount"], "restarts")
 
 
