@@ -185,6 +185,22 @@ def test_webhook_rollout(bench):
     equal(set(results), {True})
 
 
+def test_webhook_rights(bench):
+    """With the rights of a release without a webhook, the operator becomes ready, and logs what it lacks"""
+    cluster = bench.cluster
+    role = f"{AGENT_NAMESPACE}-{OPERATOR}-webhook"
+    verbs = cluster.get("clusterrole", role)["rules"][0]["verbs"]
+    replace(cluster, "clusterrole", role, "/rules/0/verbs", ["get"])
+    try:
+        in_release(cluster, "rollout", "restart", f"deployment/{OPERATOR}")
+        in_release(cluster, "rollout", "status", f"deployment/{OPERATOR}")
+        contains(cluster.logs_so_far(name_of(only_operator(cluster)), AGENT_NAMESPACE), "kube-forbidden", KIND)
+        expect(not is_prepared(cluster), "no prepared pod")
+    finally:
+        replace(cluster, "clusterrole", role, "/rules/0/verbs", verbs)
+    wait_until(lambda: is_prepared(cluster), "the webhook", 120)
+
+
 def test_webhook_input(bench):
     """What is too large or no review is refused, silent clients are dropped, and 200 at once are answered"""
     cluster = bench.cluster
@@ -242,4 +258,4 @@ def test_webhook_with_helm(bench):
 
 
 SHORT = [test_webhook_faults]
-LONG = [*SHORT, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_with_helm]
+LONG = [*SHORT, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_rights, test_webhook_with_helm]

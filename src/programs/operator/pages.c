@@ -178,7 +178,7 @@ static int answer_page(void *context)
     if (text_equal(path, "/healthz"))
         return answer_text(request, MHD_HTTP_OK, "ok\n");
     /* A ready replica gets reviews, and ends the wait of `helm install --wait`. */
-    if (text_equal(path, "/readyz") && webhook && !webhook_is_trusted(webhook))
+    if (text_equal(path, "/readyz") && webhook && webhook_is_pending(webhook))
         return answer_text(request, MHD_HTTP_SERVICE_UNAVAILABLE,
                            "the webhook's caBundle lacks the certificate\n");
     if (text_equal(path, "/readyz"))

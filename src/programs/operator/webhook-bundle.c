@@ -32,6 +32,7 @@ struct webhook_bundle {
     struct loop_source *timer;
     struct kube_handle *patch; /* NULL: none is under way */
     uint64_t not_before_usec;  /* of the next patch */
+    bool forbidden;            /* to read the configuration */
 };
 
 /* The chart's configuration has one. */
@@ -58,6 +59,11 @@ bool webhook_bundle_has_key(const struct webhook_bundle *bundle)
     CLEANUP(free_ptr) char *text = current_bundle(bundle);
 
     return webhook_key_trusted_until(bundle->key, text, date_seconds(bundle)) > 0;
+}
+
+bool webhook_bundle_is_forbidden(const struct webhook_bundle *bundle)
+{
+    return bundle->forbidden && !bundle->configuration;
 }
 
 static void pause_patches(struct webhook_bundle *bundle, unsigned msec)
@@ -134,8 +140,9 @@ static void on_configurations_listed(void *context)
 
 static void on_configuration_trouble(const struct error *error, unsigned retry_msec, void *context)
 {
-    const struct webhook_bundle *bundle = context;
+    struct webhook_bundle *bundle = context;
 
+    bundle->forbidden = error_is(error, "kube-forbidden");
     bundle->environment.trouble(error, retry_msec, bundle->environment.context);
 }
 

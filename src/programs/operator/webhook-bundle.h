@@ -17,3 +17,6 @@ void webhook_bundle_free(struct webhook_bundle *bundle); /* accepts NULL */
 
 /* Whether the API server accepts this replica now. */
 bool webhook_bundle_has_key(const struct webhook_bundle *bundle);
+
+/* Whether the operator lacks the right to read the configuration. */
+bool webhook_bundle_is_forbidden(const struct webhook_bundle *bundle);

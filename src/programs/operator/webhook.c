@@ -83,7 +83,7 @@ static int listen_for_reviews(struct webhook *webhook, struct loop *loop, struct
                                                  .error_code = "operator-listen",
                                                  .handler = &handler,
                                                  .context = webhook,
-        .queues = true,
+                                                 .queues = true,
                                                  .private_key = webhook_key_private(webhook->key),
                                                  .certificate =
                                                      webhook_key_certificate(webhook->key)};
@@ -120,7 +120,8 @@ void webhook_free(struct webhook *webhook)
     free(webhook);
 }
 
-bool webhook_is_trusted(const struct webhook *webhook)
+bool webhook_is_pending(const struct webhook *webhook)
 {
-    return webhook_bundle_has_key(webhook->bundle);
+    return !webhook_bundle_has_key(webhook->bundle) &&
+           !webhook_bundle_is_forbidden(webhook->bundle);
 }

@@ -16,5 +16,6 @@ int webhook_new(const struct planner_environment *environment,
                 struct error *error);
 void webhook_free(struct webhook *webhook); /* accepts NULL */
 
-/* Whether the API server accepts the certificate of this replica. */
-bool webhook_is_trusted(const struct webhook *webhook);
+/* Whether the API server does not accept the certificate of this replica yet. False if that is for
+ * lack of rights: with a role that was written for an earlier release, all else has to work. */
+bool webhook_is_pending(const struct webhook *webhook);
