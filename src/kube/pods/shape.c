@@ -15,7 +15,6 @@
 #include "kube/pods/start.h"
 #include "kube/pods/waiting.h"
 
-#define CONTROL_VOLUME "snapshot-control"
 #define CLAIM_VOLUME "checkpoint-storage"
 #define MEMORY_VOLUME "shared-memory"
 #define MEMORY_DIRECTORY "/dev/shm"
@@ -470,6 +469,11 @@ int pod_shape_auto(json_t *pod, const struct pod_shape *shape, struct error *err
                          json_array_size(names));
     set_string_member(kube_member(metadata, "labels", json_object), LABEL_AUTO, "true");
     r = set_targets(kube_member(metadata, "annotations", json_object), names, error);
+    if (r == 0)
+        r = start_check_names(spec,
+                              kube_find(json_object_get(spec, "containers"), "name",
+                                        json_string_value(json_array_get(names, 0))),
+                              error);
     start_undo(spec);
     if (r == 0)
         r = shape_containers(shaped, names, shape, shape_auto_container, POD_START_INJECT, error);

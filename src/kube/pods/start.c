@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "kube/pods/start.h"
 
+#include <string.h>
+
 #include "base/basic/installation.h"
 #include "base/basic/json-build.h"
+#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
@@ -293,6 +296,34 @@ int start_with_restore(json_t *spec, json_t *container, const struct pod_shape *
         return inject_entrypoint(container, error);
     if (json_array_size(command) > 0 && !command_is_entrypoint(command))
         (void)json_array_insert_new(command, 0, json_string(ENTRYPOINT));
+    return 0;
+}
+
+int start_check_names(const json_t *spec, const json_t *container, struct error *error)
+{
+    static const struct {
+        const char *volume, *kind, *directory;
+    } own[] = {{INJECTION, "emptyDir", ENTRYPOINT_DIRECTORY},
+               {NOTICE_VOLUME, "downwardAPI", NOTICE_DIRECTORY},
+               {CONTROL_VOLUME, "emptyDir", CONTROL_DIRECTORY}};
+    const json_t *mount;
+    size_t k;
+
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
+        const json_t *volume = kube_find(json_object_get(spec, "volumes"), "name", own[i].volume);
+
+        if (volume && !json_object_get(volume, own[i].kind))
+            return error_set(error, "pod-shape", 0, "The pod has its own volume '%s'",
+                             own[i].volume);
+        json_array_foreach(json_object_get(container, "volumeMounts"), k, mount)
+        {
+            const char *path = json_member_text(mount, "mountPath");
+
+            if (text_starts_with(path, own[i].directory) && path[strlen(own[i].directory)] == '/')
+                return error_set(error, "pod-shape", 0, "The container has a mount below %s",
+                                 own[i].directory);
+        }
+    }
     return 0;
 }
 

@@ -8,6 +8,8 @@
 #include "base/basic/error.h"
 #include "kube/pods/shape.h"
 
+#define CONTROL_VOLUME "snapshot-control"
+
 struct start_plan {
     enum pod_start start;
     bool has_hooks;    /* the container gets the gate (kube/pods/gate.h) */
@@ -21,6 +23,10 @@ int start_with_restore(json_t *spec, json_t *container, const struct pod_shape *
 /* Lets a container start its command with the library for GPU memory. */
 int start_with_gpu_library(json_t *spec, json_t *container, const struct pod_shape *shape,
                            struct error *error);
+
+/* "pod-shape": the container has a mount below a directory of Stasis, or the pod uses the
+ * name of one of its volumes for something else. Such a pod might not start once it is prepared. */
+int start_check_names(const json_t *spec, const json_t *container, struct error *error);
 
 /* Gives all containers their own command and probes back, and removes the init container. The entry
  * point of a placeholder image stays. */

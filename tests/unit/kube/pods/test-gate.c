@@ -170,6 +170,7 @@ static void test_label_is_refused(void **state)
         {"'annotations':{'" ANNOTATION_RESTORE_FROM "':'a'}", "", "pod-shape"},
         {"'annotations':{'" ANNOTATION_TARGETS "':'web,side'}", "", "pod-shape"},
         {"", "'env':[{'name':'LD_AUDIT','value':'own.so'}]", "pod-shape"},
+        {"", "'volumeMounts':[{'name':'a','mountPath':'/snapshot-control/a'}]", "pod-shape"},
         {"'annotations':{'" ANNOTATION_ENGINE "':'steam'}", "", "engine-unknown"},
         {"'annotations':{'" ANNOTATION_PROFILE "':'a: ['}", "", "profile-invalid"}};
 
