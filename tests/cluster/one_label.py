@@ -52,8 +52,8 @@ def startup_probe_of(cluster, deployment):
     return admitted(cluster, "-", input=json.dumps(pod))[0]["spec"]["containers"][0].get("startupProbe")
 
 
-def install(bench, features=None, via=None, **auto):
-    bench.install(via, features={"auto": {"enabled": True, **auto}, **(features or {})})
+def install(bench, features=None, **auto):
+    bench.install(features={"auto": {"enabled": True, **auto}, **(features or {})})
     # A policy or webhook comes and goes some moments after its object.
     made = with_label(servers.deployment("any", "any"))
     wait_until(lambda: bool(startup_probe_of(bench.cluster, made)) == auto.get("admission", True), "the policy")

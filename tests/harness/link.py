@@ -49,6 +49,7 @@ REFUSALS = {  # status and code of S3, and those of a registry
     "skewed": (403, "RequestTimeTooSkewed", None, None),
 }
 IGNORED_HEADERS = {"no-conditions": "if-none-match", "no-ranges": "range"}
+LIKE_A_CLOUD = {"connection_rate": 10e6, "delay": 0.04, "stall_one_in": 150, "stall": 5}  # for benchmarks
 LARGEST_PIECE = 256 << 10
 LARGEST_SKEW = 900  # what S3 accepts, in seconds
 
