@@ -81,10 +81,10 @@ class Site:
         for pod in pods:
             equal(servers.ask(self.cluster, pod), {**servers.ask(self.cluster, source), "restored": True})
 
-    def expect_read(self, size, what, most):
+    def expect_read(self, size, what):
         print(f"# {what}: {self.bytes_read() / size:.2f} times its {size} bytes, in "
               f"{len(self.link.seen('GET', 'object'))} requests", flush=True)
-        expect(self.bytes_read() < size * most, f"the snapshot to be read once, seen {self.bytes_read()} of {size}")
+        expect(self.bytes_read() < size * 2, f"the snapshot to be read once, seen {self.bytes_read()} of {size}")
 
     def prefetches(self, outcome):
         return int(re.search(rf'stasis_prefetches_total{{outcome="{outcome}"}} (\d+)',
@@ -118,7 +118,7 @@ def test_short_outage(bench):
         apply(cluster, made)
         site.expect_copies(source, settled(cluster, "away-copies"))
         expect(any(request.fault for request in site.link.seen()), "requests during the outage")
-        site.expect_read(size, "three pods on a node with an empty cache", most=2)
+        site.expect_read(size, "three pods on a node with an empty cache")
         site.link.restore()
         site.link.black_hole()
         copies = [*scale(cluster, "away", 2), *scale(cluster, "away-copies", 4)]  # n1 has only saved it
@@ -176,7 +176,7 @@ def check_pull(site):
     wait_until(lambda: site.prefetches("failure"), "a prefetch to fail", 90)
     site.link.restore()
     wait_until(lambda: site.prefetches("success"), "a prefetch", 50)  # another failure pauses for 60 s
-    site.expect_read(size, "during the pull", most=2)
+    site.expect_read(size, "during the pull")
     site.link.forget()
     site.finish_pulling("pulled-copies")
     site.expect_copies(source, settled(cluster, "pulled-copies"))
@@ -184,14 +184,20 @@ def check_pull(site):
 
 
 def check_short_pull(site):
-    """The prefetch has all of the snapshot on its way when the restore begins."""
+    """The prefetch has all of the snapshot on its way when the restore begins. So slow a link also carries second
+    requests for stragglers, which the agent does not count."""
+    def received():
+        return site.bench.counted("n2", "received_bytes", "prefetch", "restore")
+
     source, size = site.save("hasty")
+    before = received()
     site.link.set_total_rate(size / 12)
     site.start_pulling("hasty-copy")
     wait_until(lambda: site.bytes_read() > size / 4, "a part of the snapshot")
     site.finish_pulling("hasty-copy")
     site.expect_copies(source, settled(site.cluster, "hasty-copy"))
-    site.expect_read(size, "a pull that ends before the prefetch", most=1.25)
+    count = wait_until(lambda: (grown := received() - before) > size * 0.9 and grown, "the agent to count the bytes")
+    expect(count < size * 1.1, f"prefetch and restore to share {size} bytes, seen {count}")
 
 
 def test_pull(bench):
