@@ -22,6 +22,8 @@ struct auto_facts {
     /* The pods that report this id, from a cache that may be behind. */
     const struct auto_pod *const *pods;
     size_t pod_count;
+    /* Pods get their answers from a cache of the object, which does not have this state yet. */
+    bool answers_are_stale;
     /* AutoSnapshots of the same revision and class of node that came before this one, and were
      * never restored. */
     size_t lone_siblings;

@@ -132,6 +132,16 @@ static void plan_again_at(struct plan *plan, int64_t date_usec)
         plan->again_usec = usec;
 }
 
+/* An answer that the cache does not show yet may be on its way, and name an earlier version. */
+static bool may_read_other_version(const struct auto_pod *pod, uint64_t current)
+{
+    if (pod->ended || pod->report.state >= AUTO_RESTORED)
+        return false;
+    if (!pod->answered || pod->answer.action == AUTO_WAIT)
+        return true;
+    return pod->answer.action == AUTO_RESTORE && pod->answer.version != current;
+}
+
 /* Whether a pod may read a version that was given up at `since_usec`, now or when its container
  * starts. `current`: the version that stays; 0: none. */
 static bool await_readers(struct plan *plan, const struct auto_facts *facts, uint64_t current,
@@ -141,11 +151,10 @@ static bool await_readers(struct plan *plan, const struct auto_facts *facts, uin
         plan_again_at(plan, since_usec + CACHE_USEC);
         return true;
     }
+    if (facts->answers_are_stale) /* the watch leads to the next plan */
+        return true;
     for (size_t i = 0; i < facts->pod_count && plan->now_usec < since_usec + READER_USEC; i++) {
-        const struct auto_pod *pod = facts->pods[i];
-
-        if (!pod->ended && pod->answered && pod->answer.action == AUTO_RESTORE &&
-            pod->answer.version != current && pod->report.state < AUTO_RESTORED) {
+        if (may_read_other_version(facts->pods[i], current)) {
             plan_again_at(plan, since_usec + READER_USEC);
             return true;
         }

@@ -234,6 +234,18 @@ static const struct auto_pod *find_pod_without_agent(const struct kube_controlle
     return NULL;
 }
 
+static bool is_cache_behind(const struct kube_controller *controller, const struct plan *plan)
+{
+    const struct kube_cached *found =
+        kube_cache_find(kube_controller_cache(controller, OBJECTS), plan->key);
+    const struct known_auto_snapshot *known = found ? found->value : NULL;
+    struct auto_status status;
+
+    auto_status_read(plan->object, &status);
+    return !known || known->status.removing != status.removing ||
+           known->status.version.number != status.version.number;
+}
+
 static void plan_auto_object(const struct kube_controller *controller, struct plan *plan,
                              const struct auto_snapshots *snapshots)
 {
@@ -248,6 +260,7 @@ static void plan_auto_object(const struct kube_controller *controller, struct pl
         pods[facts.pod_count++] = found->value;
     }
     facts.pods = pods;
+    facts.answers_are_stale = is_cache_behind(controller, plan);
     facts.lone_siblings = count_lone_siblings(controller, plan);
     facts.without_agent = find_pod_without_agent(controller, plan->key);
     auto_snapshot_plan(plan, facts, snapshots->settings);
