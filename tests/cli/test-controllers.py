@@ -135,7 +135,7 @@ class EmptyCluster(JsonHandler):
 
 
 def test_an_operator_only_for_the_label(folder):
-    """It needs no other type, and follows only pods with the label"""
+    """It needs no other type, and follows only pods with the label, and the agents beside it"""
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), EmptyCluster)
     server.followed, server.watches, server.over = set(), threading.Semaphore(0), threading.Event()
     threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -148,7 +148,7 @@ def test_an_operator_only_for_the_label(folder):
     with subprocess.Popen([program("src/programs/operator/snapshot-operator"), "--config", folder / "settings"],
                           env={**os.environ, "KUBECONFIG": str(folder / "config")}) as operator:
         try:
-            equal([server.watches.acquire(timeout=60) for _ in range(2)], [True, True], "watches")
+            equal([server.watches.acquire(timeout=60) for _ in range(3)], [True] * 3, "watches")
             pages = {}
             for page in ("/readyz", "/metrics"):
                 connection = http.client.HTTPConnection(address, timeout=60)
@@ -163,4 +163,5 @@ def test_an_operator_only_for_the_label(folder):
     contains(pages["/metrics"], 'stasis_operator_auto_snapshots{state="Ready"} 0',
              "stasis_operator_auto_nodes_without_agent 0", "stasis_operator_leading 0")
     equal(server.followed, {("/apis/nvidia.com/v1alpha1/autosnapshots", None),
-                            ("/api/v1/pods", "nvidia.com/snapshot-auto=true")})
+                            ("/api/v1/pods", "nvidia.com/snapshot-auto=true"),
+                            ("/api/v1/namespaces/default/pods", "app.kubernetes.io/component=snapshot-agent")})
