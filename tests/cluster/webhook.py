@@ -150,6 +150,10 @@ def test_webhook_reason(bench):
     labelled.apply(cluster, with_label(servers.cuda_deployment(cluster, "own", env={"WAIT_FOR_CHECKPOINT": "no"})))
     try:
         expect_unprepared(cluster, labelled.settled(cluster, "own")[0], "'WAIT_FOR_CHECKPOINT' exists already")
+        manifest = with_label(servers.cuda_deployment(cluster, "own"))
+        servers.spec_of(manifest)["volumes"] = [{"name": "snapshot-entrypoint", "emptyDir": {}}]
+        labelled.apply(cluster, manifest)
+        expect_unprepared(cluster, labelled.settled(cluster, "own")[0], "its own volume or container")
     finally:
         cluster.delete("deployment", "own", NAMESPACE)
 
@@ -258,4 +262,5 @@ def test_webhook_with_helm(bench):
 
 
 SHORT = [test_webhook_faults]
-LONG = [*SHORT, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_rights, test_webhook_with_helm]
+LONG = [*SHORT, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_rights,
+        test_webhook_with_helm]

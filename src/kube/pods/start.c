@@ -327,6 +327,17 @@ int start_check_names(const json_t *spec, const json_t *container, struct error 
     return 0;
 }
 
+bool start_has_entrypoint_name(const json_t *spec)
+{
+    static const char *const lists[] = {"containers", "initContainers", "volumes"};
+
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        if (kube_find(json_object_get(spec, lists[i]), "name", INJECTION))
+            return true;
+    }
+    return false;
+}
+
 static void remove_variable_if(json_t *container, const char *name, const char *value)
 {
     if (text_equal(kube_text(kube_find(json_object_get(container, "env"), "name", name), "value"),

@@ -28,6 +28,10 @@ int start_with_gpu_library(json_t *spec, json_t *container, const struct pod_sha
  * name of one of its volumes for something else. Such a pod might not start once it is prepared. */
 int start_check_names(const json_t *spec, const json_t *container, struct error *error);
 
+/* Whether a pod is already prepared, maybe with another image, or needs the name of the init
+ * container and its volume for itself. The policy and the webhook leave such a pod alone. */
+bool start_has_entrypoint_name(const json_t *spec);
+
 /* Gives all containers their own command and probes back, and removes the init container. The entry
  * point of a placeholder image stays. */
 void start_undo(json_t *spec);

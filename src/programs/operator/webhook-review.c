@@ -9,22 +9,10 @@
 #include "base/http/base64.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
+#include "kube/pods/start.h"
 
 #define REVIEW_API "admission.k8s.io/v1"
 #define REVIEW_KIND "AdmissionReview"
-
-/* Like the policy, the webhook leaves a pod alone that is already prepared, maybe with another
- * image, or that needs the name of the init container and its volume for itself. */
-static bool has_entrypoint_name(const json_t *pod)
-{
-    static const char *const lists[] = {"containers", "initContainers", "volumes"};
-
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        if (kube_find(kube_get(pod, "spec", lists[i]), "name", "snapshot-entrypoint"))
-            return true;
-    }
-    return false;
-}
 
 /* Returns a JSON patch (RFC 6902) in base64, or NULL if the pod stays as it is. The agent reports
  * why: a pod has no uid yet, and often no name, so it can't get an event here. */
@@ -36,7 +24,8 @@ static char *patch_of_request(const json_t *request, const struct pod_shape *sha
 
     if (!text_equal(kube_text(request, "operation"), "CREATE") ||
         !text_equal(kube_text(pod, "kind"), "Pod") ||
-        !text_equal(kube_label(pod, LABEL_AUTO), "true") || has_entrypoint_name(pod) ||
+        !text_equal(kube_label(pod, LABEL_AUTO), "true") ||
+        start_has_entrypoint_name(json_object_get(pod, "spec")) ||
         pod_shape_auto(pod, shape, NULL) < 0)
         return NULL;
     /* The API server applies the patch to the very pod that it has sent. So whole members can be

@@ -12,6 +12,7 @@
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
 #include "kube/pods/shape.h"
+#include "kube/pods/start.h"
 
 static char *choose_container(const json_t *object)
 {
@@ -45,7 +46,11 @@ static char *find_refusal(const json_t *object)
     CLEANUP(error_done) struct error error = ERROR_INIT;
     json_auto_t *copy = json_deep_copy(object);
 
-    return pod_shape_auto(copy, &shape, &error) < 0 ? text_copy(error.message) : NULL;
+    if (pod_shape_auto(copy, &shape, &error) < 0)
+        return text_copy(error.message);
+    return start_has_entrypoint_name(json_object_get(object, "spec"))
+               ? text_copy("It has its own volume or container 'snapshot-entrypoint'")
+               : NULL;
 }
 
 struct pod_auto *pod_auto_read(const json_t *object)
