@@ -37,7 +37,7 @@ int control_exclude_agents(const struct control *control);
 /* Whether an agent works for this container now. */
 bool control_agent_is_working(const struct control *control);
 
-/* How long to wait for an agent that is on its way, by the operator's notice. 0: there is none. */
+/* How long to wait for an agent that is on its way, by the operator's notice. 0: no notice. */
 int control_agent_wait_seconds(void);
 
 /* Whether a restore has changed files of this container, and was neither completed nor undone. */

@@ -14,7 +14,7 @@
 #define RECHECK_USEC ((int64_t)3600 * 1000000)
 /* A pod that has not reported the result of its restore by then has lost its agent. */
 #define READER_USEC ((int64_t)3600 * 1000000)
-/* After this time, the cache shows all answers that name a version which was given up. */
+/* For the last answers of an earlier leader, which the caches of this one may not show yet. */
 #define CACHE_USEC ((int64_t)10 * 1000000)
 
 static const struct kube_resource owning_sets = {"apps/v1", "replicasets"},
