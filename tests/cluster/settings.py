@@ -11,15 +11,21 @@ NAMES = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/pani
          "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes", "net/netfilter/nf_conntrack_max")
 
 
+def current():
+    return {name: machine.read(f"/proc/sys/{name}").strip() for name in NAMES}
+
+
+def original(parent):
+    """As they are without a cluster. Of the clusters in that folder, the first one has seen them so."""
+    for other in sorted(pathlib.Path(parent).glob(f"stasis-*.cluster/{FILE}")):
+        if text := machine.read(other):
+            return json.loads(text)
+    return current()
+
+
 def remember(directory):
-    """Of clusters side by side, the first one has seen them as they were."""
-    for other in sorted(pathlib.Path(directory).parent.glob(f"stasis-*.cluster/{FILE}")):
-        text = machine.read(other)
-        if text:
-            break
-    else:
-        text = json.dumps({name: machine.read(f"/proc/sys/{name}").strip() for name in NAMES})
-    (pathlib.Path(directory) / FILE).write_text(text)
+    directory = pathlib.Path(directory)
+    (directory / FILE).write_text(json.dumps(original(directory.parent)))
 
 
 def restore(directory):

@@ -18,6 +18,7 @@ import driver  # noqa: E402
 import machine  # noqa: E402
 import hosts  # noqa: E402
 import servers  # noqa: E402
+import settings  # noqa: E402
 from api import wait_until  # noqa: E402
 from bed import Unavailable  # noqa: E402
 from harness import contains, equal, expect  # noqa: E402
@@ -258,22 +259,17 @@ def seen_on_machine():
             found.update(f"file {folder}/{name}" for name in os.listdir(folder))
     links = subprocess.run(["ip", "-o", "link"], capture_output=True, text=True, check=True).stdout
     found.update(f"link {line.split(':')[1].strip()}" for line in links.splitlines())
-    return found | settings_now()
+    return found
 
 
-def settings_now():
-    import settings
-
-    return {f"setting {name}={machine.read(f'/proc/sys/{name}').strip()}" for name in settings.NAMES}
-
-
-def check_nothing_left(cluster, before):
+def check_nothing_left(cluster, before, original_settings):
     left = cluster.leftovers()
-    # Other tests of this machine come and go; what has the name of a bed of theirs is theirs. Settings
-    # of the kernel stay as clusters need them until the last one is down.
-    theirs = ("setting ",) if bed.clusters() else ()
-    left += sorted(line for line in seen_on_machine() - before
-                   if "stasis" not in line and not line.startswith(theirs))
+    # Other tests of this machine come and go; what has the name of a bed of theirs is theirs.
+    left += sorted(line for line in seen_on_machine() - before if "stasis" not in line)
+    # Settings of the kernel stay as clusters need them until the last one is down.
+    if not bed.clusters():
+        left += [f"setting {name}={value}, not {original_settings[name]}"
+                 for name, value in settings.current().items() if value != original_settings[name]]
     expect(not left, f"nothing to be left, seen {left}")
 
 
@@ -317,6 +313,7 @@ def main():
     arguments = parser.parse_args()
     report = Report(arguments.tests)
     before = seen_on_machine()
+    original_settings = settings.original(bed.PARENT)
     cluster = bed.Cluster(containerd=arguments.containerd)
     try:
         with cluster:
@@ -327,7 +324,7 @@ def main():
         print(f"1..0 # SKIP {reason}")
         return 0
     check_nothing_left.__doc__ = "nothing is left of it"
-    report.run(check_nothing_left, cluster, before)
+    report.run(check_nothing_left, cluster, before, original_settings)
     report.run(test_crash, f"{cluster.title}x")
     return report.end()
 
