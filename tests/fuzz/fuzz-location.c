@@ -2,7 +2,7 @@
 /* Any text as the URL of an object store. */
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "data/transfer/location.h"
+#include "data/remote/location.h"
 #include "fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/basic/text.h"
-#include "data/transfer/listing.h"
-#include "data/transfer/protocol.h"
+#include "data/remote/listing.h"
+#include "data/remote/protocol.h"
 #include "fuzz.h"
 #include "programs/transfer/route.h"
 

@@ -2,7 +2,7 @@
 /*
  * usage: transfer-driver URL
  *
- * Makes the requests of data/transfer/transfer.h that the lines of its input name, and answers each
+ * Makes the requests of data/remote/transfer.h that the lines of its input name, and answers each
  * line with one of JSON: "result", "code" and "message" after a failure, and "counters".
  *
  *   put FILE [PIECE]                        "digest", "bytes"; with PIECE "objects", all at once
@@ -24,7 +24,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 enum { ARGUMENTS_MAXIMUM = 4096 };
 

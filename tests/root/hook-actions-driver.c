@@ -7,7 +7,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
-#include "host/hook/action.h"
+#include "host/action/action.h"
 
 int main(void)
 {

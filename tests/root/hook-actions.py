@@ -63,7 +63,7 @@ def start_servers(folder):
 
 
 def begin(pid, action, wrapper=(), **target):
-    driver = subprocess.Popen([*wrapper, program("tests/unit/host/hook/hook-actions-driver")],
+    driver = subprocess.Popen([*wrapper, program("tests/unit/host/action/hook-actions-driver")],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     with driver.stdin:
         json.dump({"pid": pid, "action": action, **target}, driver.stdin)

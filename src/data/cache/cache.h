@@ -15,7 +15,7 @@
 #include "base/basic/error.h"
 #include "base/basic/reporter.h"
 #include "data/format/artifact.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct cache;
 

@@ -2,7 +2,7 @@
 /* The other snapshots of a store whose chunks a new one may share. */
 #pragma once
 
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct data_key;
 struct inventory;
@@ -30,6 +30,6 @@ void donors_limit(struct donor_list *list, uint64_t bytes);
 uint64_t donors_worthwhile_bytes(const struct donor_list *list);
 
 /* Fetches the tables, and adds their chunks. Leaves out one that is missing or damaged, or has
- * another key. Codes of data/transfer/transfer.h, "out-of-memory". */
+ * another key. Codes of data/remote/transfer.h, "out-of-memory". */
 int donors_load(const struct donor_list *list, struct transfer *transfer,
                 const struct data_key *key, struct inventory *inventory, struct error *error);

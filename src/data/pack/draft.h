@@ -10,7 +10,7 @@
 
 #include "data/pack/coder.h"
 #include "data/pack/input.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct draft_chunk {
     const struct pack_input *input;

@@ -15,7 +15,7 @@
 #include "data/copy/progress.h"
 #include "data/format/artifact.h"
 #include "data/pack/donors.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct data_key;
 struct journal;

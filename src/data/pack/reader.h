@@ -6,7 +6,7 @@
 #include "data/cache/cache.h"
 #include "data/cache/ranges.h"
 #include "data/format/artifact.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct data_key;
 

@@ -7,7 +7,7 @@
 
 #include "base/basic/error.h"
 #include "data/copy/progress.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct relay {
     struct transfer *from, *to;
@@ -16,5 +16,5 @@ struct relay {
 };
 
 /* Skips the objects that `to` has. "snapshot-damaged", "snapshot-write", "disk-full", and the codes
- * of data/transfer/transfer.h. */
+ * of data/remote/transfer.h. */
 int relay_run(const struct relay *relay, const struct progress *progress, struct error *error);

@@ -11,7 +11,7 @@
 #include "data/copy/compression.h"
 #include "data/pack/donors.h"
 #include "data/pack/journal.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct data_key;
 

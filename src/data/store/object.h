@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A store in S3 or in a registry (docs/snapshot-format.md). It has objects and tags
- * (data/transfer/transfer.h), and no locks, renames or conditional writes. It relies on one thing:
+ * (data/remote/transfer.h), and no locks, renames or conditional writes. It relies on one thing:
  * a request sees the effect of all requests that were answered before it began.
  *
  * Where two processes must exclude each other, each writes a tag first and then looks for the

@@ -6,7 +6,7 @@
  *
  * Codes: "store-url", "store-scheme", "snapshot-id", "snapshot-missing", "snapshot-damaged",
  * "snapshot-version", "snapshot-manifest", "snapshot-read", "snapshot-write", "snapshot-busy",
- * "disk-full", "out-of-memory", and from an object store those of data/transfer/transfer.h and
+ * "disk-full", "out-of-memory", and from an object store those of data/remote/transfer.h and
  * data/keys/protection.h.
  */
 #pragma once
@@ -18,7 +18,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/error.h"
 #include "data/cache/cache.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct store;
 

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "host/hook/action.h"
+#include "host/action/action.h"
 
 /* Returns a new object, or NULL if the profile has no member `model`:
  *

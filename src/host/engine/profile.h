@@ -9,7 +9,7 @@
 #include <stdbool.h>
 
 #include "base/basic/error.h"
-#include "host/hook/action.h"
+#include "host/action/action.h"
 
 #define ENGINE_AUTO "auto"
 #define ENGINE_NONE "none"

@@ -2,7 +2,7 @@
 /* What the checks of an object store share. */
 #pragma once
 
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 #include "operations/doctor/object-store.h"
 
 /* As much as a restore asks for in one request. */

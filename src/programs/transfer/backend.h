@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/basic/error.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 #include "programs/transfer/wire.h"
 
 /* The fields mean what they do in `struct transfer_request`. */

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "data/transfer/protocol.h"
+#include "data/remote/protocol.h"
 #include "programs/transfer/outlet.h"
 
 struct lane;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* stasis-transfer: the child that talks to an object store (data/transfer/transfer.h). */
+/* stasis-transfer: the child that talks to an object store (data/remote/transfer.h). */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -8,7 +8,7 @@
 #include "base/basic/installation.h"
 #include "base/basic/log.h"
 #include "base/basic/text.h"
-#include "data/transfer/protocol.h"
+#include "data/remote/protocol.h"
 #include "programs/transfer/isolation.h"
 #include "programs/transfer/service.h"
 #include "programs/transfer/variables.h"

@@ -10,7 +10,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/ipc.h"
 #include "base/basic/text.h"
-#include "data/transfer/protocol.h"
+#include "data/remote/protocol.h"
 #include "programs/transfer/settings.h"
 
 _Static_assert(RING_SLOTS >= CONNECTIONS_MAXIMUM + RING_WINDOW, "a slot for each connection");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The sending half of our end of a channel (data/transfer/protocol.h): the slots of its ring, and
+ * The sending half of our end of a channel (data/remote/protocol.h): the slots of its ring, and
  * the replies for which its socket has no room yet. Any thread may call these functions.
  */
 #pragma once

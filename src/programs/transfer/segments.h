@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "base/basic/error.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct segment_reader {
     const struct transfer_segment *segments;

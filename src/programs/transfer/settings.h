@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "base/basic/error.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 enum { CONNECTIONS_MAXIMUM = 512 };
 

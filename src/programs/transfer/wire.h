@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/basic/error.h"
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 /* The connections of a thread, which stay open between requests. */
 struct wire;

@@ -11,7 +11,7 @@
 #include "base/basic/file.h"
 #include "base/basic/name-list.h"
 #include "base/basic/text.h"
-#include "data/transfer/protocol.h"
+#include "data/remote/protocol.h"
 #include "programs/transfer/folder/put.h"
 #include "programs/transfer/network.h"
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "base/basic/error.h"
-#include "data/transfer/location.h"
+#include "data/remote/location.h"
 #include "programs/transfer/s3/profiles.h"
 #include "programs/transfer/s3/url.h"
 

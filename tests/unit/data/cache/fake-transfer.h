@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The channels of data/transfer/transfer.h for objects in memory. Answers come in random pieces and
+/* The channels of data/remote/transfer.h for objects in memory. Answers come in random pieces and
  * in random order. */
 #pragma once
 
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 enum { FAKE_OBJECTS = 64 };
 

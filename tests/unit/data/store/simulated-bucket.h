@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "data/transfer/transfer.h"
+#include "data/remote/transfer.h"
 
 struct bucket {
     json_t *tags;    /* documents by name */

@@ -16,7 +16,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/ipc.h"
 #include "base/basic/text.h"
-#include "data/transfer/protocol.h"
+#include "data/remote/protocol.h"
 #include "programs/transfer/isolation.h"
 #include "programs/transfer/network.h"
 #include "programs/transfer/segments.h"

@@ -19,7 +19,7 @@
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
-#include "data/transfer/process.h"
+#include "data/remote/process.h"
 #include "scripted.h"
 
 enum { MIB = 1 << 20, WAIT_SECONDS = 120 };
