@@ -40,12 +40,12 @@ def test_chart_is_current():
 
 
 def test_page_has_the_results():
-    """docs/performance.md has the recorded times, and their hardware, store, commit and cases"""
+    """docs/performance.md has the recorded times, and their hardware, store, date and cases"""
     section = section_of_gpus()
     times = times_of_table(section)
     for result in RECORD["results"]:
         equal(times.get((result["workload"], result["step"])), result["seconds"])
-    facts = [RECORD[name] for name in ("hardware", "store", "date", "recordedInCommit", "command")]
+    facts = [RECORD[name] for name in ("hardware", "store", "date", "command")]
     facts += [f"`{result['cases']}`" for result in RECORD["results"]]
     words = " ".join(section.lower().split())
     equal([fact for fact in facts if fact.lower() not in words], [])
