@@ -91,6 +91,44 @@ int file_write_all(int fd, const void *data, size_t length)
     return 0;
 }
 
+int file_read_counted(int fd, void *data, size_t length, uint64_t offset, uint64_t *count)
+{
+    for (size_t done = 0; done < length;) {
+        ssize_t n = TEMP_FAILURE_RETRY(
+            pread(fd, (char *)data + done, length - done, (off_t)(offset + done)));
+
+        if (n <= 0)
+            return n < 0 ? -errno : -ENODATA;
+        done += (size_t)n;
+        *count += (uint64_t)n;
+    }
+    return 0;
+}
+
+int file_write_counted(int fd, const void *data, size_t length, uint64_t offset, uint64_t *count)
+{
+    for (size_t done = 0; done < length;) {
+        ssize_t n = TEMP_FAILURE_RETRY(
+            pwrite(fd, (const char *)data + done, length - done, (off_t)(offset + done)));
+
+        if (n < 0)
+            return -errno;
+        done += (size_t)n;
+        *count += (uint64_t)n;
+    }
+    return 0;
+}
+
+int file_read_at(int fd, void *data, size_t length, uint64_t offset)
+{
+    return file_read_counted(fd, data, length, offset, &(uint64_t){0});
+}
+
+int file_write_at(int fd, const void *data, size_t length, uint64_t offset)
+{
+    return file_write_counted(fd, data, length, offset, &(uint64_t){0});
+}
+
 static int await_written(int fd)
 {
     return sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);

@@ -40,6 +40,14 @@ int file_write_ordered(int directory, const char *path, const void *data, size_t
 /* Writes all bytes, in as many calls of write(2) as it takes. */
 int file_write_all(int fd, const void *data, size_t length);
 
+/* Read or write all bytes at an offset. -ENODATA: the file ends before the last byte. */
+int file_read_at(int fd, void *data, size_t length, uint64_t offset);
+int file_write_at(int fd, const void *data, size_t length, uint64_t offset);
+
+/* The same, and add the number of bytes that were read or written to `*count`, also on failure. */
+int file_read_counted(int fd, void *data, size_t length, uint64_t offset, uint64_t *count);
+int file_write_counted(int fd, const void *data, size_t length, uint64_t offset, uint64_t *count);
+
 /* Opens `path` beneath `directory`. A path that leaves the directory or contains a symbolic link is
  * refused (openat2(2), RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS). */
 int file_open_beneath(int directory, const char *path, int flags, mode_t mode);

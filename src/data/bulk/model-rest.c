@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 
 enum { SMALL_GAP = 256 << 10 }; /* too short for the readahead of the kernel */
 
@@ -84,17 +85,15 @@ static int read_piece_of_rest(void *context, struct copy_request *request)
     while (request->moved < request->length) {
         const uint64_t position = request->offset + request->moved;
         const struct file_gap *gap = find_gap_at(rest, position);
-        const uint64_t offset = gap->start + (position - gap->position);
-        const ssize_t n =
-            pread(rest->fd, (char *)request->buffer + request->moved,
-                  MIN(gap->end - offset, request->length - request->moved), (off_t)offset);
+        uint64_t offset = gap->start + (position - gap->position);
+        const size_t length = MIN(gap->end - offset, request->length - request->moved);
+        int r = file_read_counted(rest->fd, (char *)request->buffer + request->moved, length,
+                                  offset, &offset);
 
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return error_set(&request->error, "copy-read", n < 0 ? errno : ENODATA,
-                             "Can't read byte %ju of a model file", (uintmax_t)offset);
-        request->moved += (uint64_t)n;
+        if (r < 0)
+            return error_set(&request->error, "copy-read", r, "Can't read byte %ju of a model file",
+                             (uintmax_t)offset);
+        request->moved += length;
     }
     return 0;
 }

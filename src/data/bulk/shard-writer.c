@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/basic/clock.h"
-#include "data/copy/file.h"
+#include "base/basic/file.h"
 #include "data/format/extents.h"
 
 enum { MEASURED_BYTES = 8 << 20 };

@@ -13,7 +13,6 @@
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "data/cache/private.h"
-#include "data/copy/file.h"
 
 enum {
     LOG_STEP = 256,              /* records that are read at a time */

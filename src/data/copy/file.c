@@ -74,22 +74,12 @@ static uint64_t file_offset(const struct copy_files *files, size_t object)
 static int source_submit(void *context, struct copy_request *request)
 {
     uint64_t offset = file_offset(context, request->object) + request->offset;
-    int fd = cursor_to_fd(request->cursor);
+    int r = file_read_counted(cursor_to_fd(request->cursor), request->buffer, request->length,
+                              offset, &request->moved);
 
-    while (request->moved < request->length) {
-        ssize_t n =
-            pread(fd, (char *)request->buffer + request->moved,
-                  (size_t)(request->length - request->moved), (off_t)(offset + request->moved));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return -errno;
-        if (n == 0)
-            return error_set(&request->error, "copy-read", ENODATA, "The file became shorter");
-        request->moved += (uint64_t)n;
-    }
-    return 0;
+    if (r == -ENODATA)
+        return error_set(&request->error, "copy-read", ENODATA, "The file became shorter");
+    return r;
 }
 
 static uint64_t source_zeros(void *context, void *cursor, size_t object, uint64_t offset,
@@ -125,37 +115,13 @@ static int sink_begin(void *context, const struct copy_range *range, void **ret_
     return open_copy_file(context, range->object, O_WRONLY, "copy-write", ret_cursor, error);
 }
 
-int file_write_at(int fd, const void *data, size_t length, uint64_t offset)
-{
-    for (size_t done = 0; done < length;) {
-        ssize_t n = pwrite(fd, (const char *)data + done, length - done, (off_t)(offset + done));
-
-        if (n < 0 && errno != EINTR)
-            return -errno;
-        done += n < 0 ? 0 : (size_t)n;
-    }
-    return 0;
-}
-
 static int sink_submit(void *context, struct copy_request *request)
 {
-    int fd = cursor_to_fd(request->cursor);
-
     (void)context;
     if (request->zero) /* the parts of a new file that were not written are zero */
         return 0;
-    while (request->moved < request->length) {
-        ssize_t n = pwrite(fd, (const char *)request->buffer + request->moved,
-                           (size_t)(request->length - request->moved),
-                           (off_t)(request->offset + request->moved));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return -errno;
-        request->moved += (uint64_t)n;
-    }
-    return 0;
+    return file_write_counted(cursor_to_fd(request->cursor), request->buffer, request->length,
+                              request->offset, &request->moved);
 }
 
 /* Skips zeros, so the files have to be new and to have their final length. */

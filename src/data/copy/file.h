@@ -21,9 +21,6 @@ struct copy_files {
 /* Returns a source that reads files with pread(2). Holes are not read. */
 struct copy_endpoint copy_source_files(struct copy_files *files);
 
-/* Writes all bytes at an offset. Returns 0 or a negative errno. */
-int file_write_at(int fd, const void *data, size_t length, uint64_t offset);
-
 /*
  * Copies each regular file `from[i]` to the empty file `to[i]`, with holes where the data is zero.
  * Runs `threads` (0: one for each processor) in a leaf process. Does not call fsync(2).

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/basic/array.h"
+#include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
 #include "data/copy/parallel.h"
@@ -39,17 +40,12 @@ struct tensor_index {
 int model_file_read_range(const struct model_file *file, uint64_t offset, void *buffer,
                           size_t length, struct error *error)
 {
-    for (size_t done = 0; done < length;) {
-        ssize_t n = pread(file->fd, (char *)buffer + done, length - done, (off_t)(offset + done));
+    uint64_t position = offset;
+    int r = file_read_counted(file->fd, buffer, length, offset, &position);
 
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return error_set(error, "model-changed", n < 0 ? errno : ENODATA,
-                             "Can't read byte %ju of the model file '%s'",
-                             (uintmax_t)(offset + done), file->path);
-        done += (size_t)n;
-    }
+    if (r < 0)
+        return error_set(error, "model-changed", r, "Can't read byte %ju of the model file '%s'",
+                         (uintmax_t)position, file->path);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/basic/array.h"
 #include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 #include "base/basic/text.h"
 
 #define LFS_POINTER "version https://git-lfs"
@@ -12,18 +13,11 @@
 int model_header_read(const struct model_file *file, void *buffer, size_t length, uint64_t offset,
                       struct error *error)
 {
-    for (size_t done = 0; done < length;) {
-        const ssize_t n =
-            pread(file->fd, (char *)buffer + done, length - done, (off_t)(offset + done));
+    int r = file_read_at(file->fd, buffer, length, offset);
 
-        if (n == 0)
-            return error_set(error, "model-format", EBADMSG, "it ends within its header");
-        if (n < 0 && errno != EINTR)
-            return error_set(error, "model-path", errno, "can't read it");
-        if (n > 0)
-            done += (size_t)n;
-    }
-    return 0;
+    if (r == -ENODATA)
+        return error_set(error, "model-format", EBADMSG, "it ends within its header");
+    return r < 0 ? error_set(error, "model-path", r, "can't read it") : 0;
 }
 
 int tensor_table_append(struct model_file *file, struct tensor_range tensor, struct error *error)

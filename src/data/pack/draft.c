@@ -9,7 +9,6 @@
 #include "base/basic/array.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/copy/file.h"
 #include "data/format/layout.h"
 
 /* The most that a pack needs for a chunk besides its bytes, and for its salt. */

@@ -17,16 +17,9 @@ int pack_input_open(const struct pack_input *input, int directory, struct error 
 int pack_input_read(const struct pack_input *input, int fd, void *data, size_t length,
                     uint64_t offset, struct error *error)
 {
-    for (size_t done = 0; done < length;) {
-        ssize_t n = TEMP_FAILURE_RETRY(
-            pread(fd, (char *)data + done, length - done, (off_t)(offset + done)));
+    int r = file_read_at(fd, data, length, offset);
 
-        if (n < 0)
-            return error_set(error, "snapshot-read", errno, "Can't read '%s'", input->path);
-        if (n == 0)
-            return error_set(error, "snapshot-read", ENODATA, "'%s' has become shorter",
-                             input->path);
-        done += (size_t)n;
-    }
-    return 0;
+    if (r == -ENODATA)
+        return error_set(error, "snapshot-read", ENODATA, "'%s' has become shorter", input->path);
+    return r < 0 ? error_set(error, "snapshot-read", r, "Can't read '%s'", input->path) : 0;
 }

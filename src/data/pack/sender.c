@@ -75,16 +75,7 @@ static void cut_stretch(void *context, struct crew_job *base)
 static int read_known_file(int fd, uint64_t length, char **data)
 {
     *data = malloc(length + 1);
-    if (!*data)
-        return -ENOMEM;
-    for (uint64_t done = 0; done < length;) {
-        ssize_t n = pread(fd, *data + done, length - done, (off_t)done);
-
-        if (n <= 0)
-            return n < 0 ? -errno : -ENODATA;
-        done += (uint64_t)n;
-    }
-    return 0;
+    return *data ? file_read_at(fd, *data, length, 0) : -ENOMEM;
 }
 
 static int cut_the_rest(struct sender *sender, struct error *error)

@@ -15,7 +15,6 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/blob/blob.h"
-#include "data/copy/file.h"
 #include "data/copy/helper.h"
 #include "data/copy/parallel.h"
 #include "data/copy/zeros.h"

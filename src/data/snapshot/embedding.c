@@ -11,7 +11,6 @@
 #include "base/basic/text.h"
 #include "data/bulk/load.h"
 #include "data/bulk/model-files.h"
-#include "data/copy/file.h"
 #include "data/format/layout.h"
 #include "data/snapshot/models.h"
 

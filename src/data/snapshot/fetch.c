@@ -9,7 +9,6 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/blob/source.h"
-#include "data/copy/file.h"
 #include "data/copy/helper.h"
 #include "data/format/chunks.h"
 #include "data/format/layout.h"

@@ -10,7 +10,6 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/bulk/load.h"
-#include "data/copy/file.h"
 #include "data/copy/helper.h"
 #include "host/files/large-files.h"
 

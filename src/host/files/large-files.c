@@ -99,22 +99,16 @@ static int read_segment(void *context, struct copy_request *request)
     uint64_t start = segment->start + request->offset;
     uint64_t length = request->length;
     char *buffer = request->buffer;
+    int r;
 
     if (length > file->size - start) {
         length = file->size - start;
         memset(buffer + length, 0, request->length - length);
     }
-    while (request->moved < length) {
-        ssize_t n = pread(file->fd, buffer + request->moved, length - request->moved,
-                          (off_t)(start + request->moved));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0) /* shorter than before: a process still writes to it */
-            return error_set(&request->error, "rootfs-save", n < 0 ? errno : EBUSY,
-                             "Can't save /%s", file->path);
-        request->moved += (uint64_t)n;
-    }
+    r = file_read_at(file->fd, buffer, length, start);
+    if (r < 0) /* shorter than before: a process still writes to it */
+        return error_set(&request->error, "rootfs-save", r == -ENODATA ? EBUSY : r,
+                         "Can't save /%s", file->path);
     return 0;
 }
 

@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/copy/file.h"
 #include "host/files/ids.h"
 #include "host/files/large-files.h"
 #include "host/files/path.h"

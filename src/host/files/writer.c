@@ -218,19 +218,18 @@ static int write_range(struct rootfs_writer *writer, int fd, int64_t from, int64
 {
     while (from < to) {
         size_t want = to - from < PIECE ? (size_t)(to - from) : PIECE;
-        ssize_t n = pread(fd, writer->buffer, want, from);
         int r = interrupt_check(error);
 
         if (r < 0)
             return r;
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0) /* shorter than before: a process still writes to it */
-            return rootfs_save_error(error, n < 0 ? errno : EBUSY, path);
-        if (archive_write_data(writer->archive, writer->buffer, (size_t)n) != n || writer->broken)
+        r = file_read_at(fd, writer->buffer, want, (uint64_t)from);
+        if (r < 0) /* shorter than before: a process still writes to it */
+            return rootfs_save_error(error, r == -ENODATA ? EBUSY : -r, path);
+        if (archive_write_data(writer->archive, writer->buffer, want) != (ssize_t)want ||
+            writer->broken)
             return writer_error(writer, path, error);
-        from += n;
-        writer->summary.bytes += (uint64_t)n;
+        from += (int64_t)want;
+        writer->summary.bytes += want;
     }
     return 0;
 }

@@ -10,8 +10,8 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/copy/file.h"
 #include "host/records/directory.h"
 
 enum { BUCKETS = 4096, BUCKET_ENTRIES = 8 }; /* 1.5 MiB for 32768 files */

@@ -195,13 +195,10 @@ static int read_samples(struct digest_job *job, struct file_digest *file)
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
     for (off_t i = 0; i < SAMPLE_COUNT; i++) {
         const off_t offset = i == SAMPLE_COUNT - 1 ? last : i * (last / (SAMPLE_COUNT - 1));
+        int r = file_read_at(fd, samples + i * SAMPLE_BYTES, SAMPLE_BYTES, (uint64_t)offset);
 
-        for (ssize_t done = 0, n; done < SAMPLE_BYTES; done += n) {
-            n = pread(fd, samples + i * SAMPLE_BYTES + done, (size_t)(SAMPLE_BYTES - done),
-                      offset + done);
-            if (n <= 0)
-                return n < 0 ? -errno : -ESTALE;
-        }
+        if (r < 0)
+            return r == -ENODATA ? -ESTALE : r;
         job->done += SAMPLE_BYTES;
         report_batch_progress(job, 0, 0);
     }

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/basic/file.h"
+
 uint64_t segments_length(const struct transfer_segment *segments, size_t count)
 {
     uint64_t total = 0;
@@ -21,19 +23,19 @@ int segments_read(struct segment_reader *reader, void *buffer, size_t length, st
         uint64_t left = segment->length - reader->offset;
         size_t part = left < length - done ? (size_t)left : length - done;
         char *to = (char *)buffer + done;
-        ssize_t n = (ssize_t)part;
+        int r = 0;
 
         if (segment->fd < 0)
             memset(to, 0, part);
-        else if (part > 0)
-            n = pread(segment->fd, to, part, (off_t)(segment->offset + reader->offset));
-        if (n < 0)
-            return error_set(error, "snapshot-read", errno, "Can't read a file for the store");
-        if (n == 0 && part > 0)
+        else
+            r = file_read_at(segment->fd, to, part, segment->offset + reader->offset);
+        if (r == -ENODATA)
             return error_set(error, "snapshot-read", ENODATA,
                              "A file for the store has become shorter");
-        done += (size_t)n;
-        reader->offset += (uint64_t)n;
+        if (r < 0)
+            return error_set(error, "snapshot-read", r, "Can't read a file for the store");
+        done += part;
+        reader->offset += part;
         if (reader->offset == segment->length) {
             reader->index++;
             reader->offset = 0;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -159,6 +160,43 @@ static void restricted_directories_lead_nowhere(void **state)
     assert_int_equal(faccessat(directory, "store/new", F_OK, 0), 0);
 }
 
+static void ranges_are_read_whole_or_fail(void **state)
+{
+    CLEANUP(close_fd) int directory = open_base();
+    CLEANUP(close_fd) int fd = openat(directory, "file", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    uint64_t count = 100;
+    char data[8];
+
+    (void)state;
+    assert_int_equal(file_write_at(fd, "abcdef", 6, 2), 0);
+    assert_int_equal(file_read_at(fd, data, 7, 1), 0);
+    assert_memory_equal(data, "\0abcdef", 7);
+    assert_int_equal(file_read_at(fd, data, 0, 50), 0);
+    assert_int_equal(file_read_at(fd, data, 1, 8), -ENODATA);
+    assert_int_equal(file_read_counted(fd, data, 8, 5, &count), -ENODATA);
+    assert_int_equal(count, 103);
+    assert_memory_equal(data, "def", 3);
+    assert_int_equal(file_read_at(directory, data, 1, 0), -EISDIR);
+}
+
+static void a_short_write_is_continued_until_it_fails(void **state)
+{
+    CLEANUP(close_fd) int directory = open_base();
+    CLEANUP(close_fd) int fd = openat(directory, "file", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    struct rlimit before;
+    uint64_t count = 100;
+    int r;
+
+    (void)state;
+    assert_true(signal(SIGXFSZ, SIG_IGN) != SIG_ERR);
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){6, before.rlim_max}), 0);
+    r = file_write_counted(fd, "abcdef", 6, 2, &count);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
+    assert_int_equal(r, -EFBIG);
+    assert_int_equal(count, 104);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +205,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(only_regular_files_are_read, begin, end),
         cmocka_unit_test_setup_teardown(temporary_files_of_others_stay, begin, end),
         cmocka_unit_test_setup_teardown(restricted_directories_lead_nowhere, begin, end),
+        cmocka_unit_test_setup_teardown(ranges_are_read_whole_or_fail, begin, end),
+        cmocka_unit_test_setup_teardown(a_short_write_is_continued_until_it_fails, begin, end),
     };
 
     return cmocka_run_group_tests_name("file", tests, NULL, NULL);

@@ -11,11 +11,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/basic/file.h"
 #include "data/blob/file.h"
 #include "data/bulk/load.h"
 #include "data/bulk/model-files.h"
 #include "data/bulk/model-rest.h"
-#include "data/copy/file.h"
 #include "fixture.h"
 
 enum { LENGTH = 256 << 10, COUNT = 4, HEADER = 1001, GAP = 77 };

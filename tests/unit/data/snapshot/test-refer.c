@@ -11,10 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/bulk/load.h"
 #include "data/bulk/sink.h"
-#include "data/copy/file.h"
 #include "data/model/model-set.h"
 #include "data/snapshot/models.h"
 #include "fixture.h"
