@@ -4,3 +4,8 @@ description: "Checkpoint and restore of running pods, GPU state included: the ag
 type: application
 version: 0.1.0
 appVersion: "0.1.0"
+annotations:
+  # Both charts have the same values.schema.json. These values in it belong to the other chart.
+  stasis/refused-values: >-
+    config.criu config.overlay config.restore.nsRestorePath
+    config.restore.restoreReadyTimeoutSeconds daemonset.initContainer

@@ -546,6 +546,22 @@ def test_settings_of_both_charts():
         equal([one for one in settings if one[1] not in sections[one[0]]["properties"]], [], name)
 
 
+def test_values_of_one_chart(tool):
+    """The charts share a schema, but each takes its own values and refuses those of the other"""
+    own = {"chrek": {"config.agent.enableWatcher": True, "config.agent.socketPath": "/run/agent.sock",
+                     "config.checkpoint.criu": {}, "config.checkpoint.rootfsExclusions": {},
+                     "config.checkpoint.skipMountPrefixes": [], "daemonset.containerRuntimeSocket": "",
+                     "daemonset.criu": {}, "dynamo-operator": {}},
+           "snapshot": {"config.criu": {}, "config.overlay": {}, "config.restore.nsRestorePath": "/nsrestore",
+                        "config.restore.restoreReadyTimeoutSeconds": 0, "daemonset.initContainer": {}}}
+    for name, other in (("chrek", "snapshot"), ("snapshot", "chrek")):
+        options = {path: ("--set-json", f"{path}={json.dumps(value)}") for path, value in own[name].items()}
+        tool.run("template", CHARTS[name], *(word for option in options.values() for word in option))
+        for path, option in options.items():
+            with pytest.raises(helm.Refused, match=f"the chart {other} has no value {path}"):
+                tool.run("template", CHARTS[other], *option)
+
+
 def test_values_of_the_originals(tool):
     """Complete values for the charts of ChReK and Dynamo Snapshot are taken, and so is what follows from them"""
     for values in originals.CHREK:

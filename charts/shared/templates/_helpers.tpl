@@ -138,6 +138,16 @@ true
 
 {{- /* Refusals that a schema has no words for. */ -}}
 {{- define "stasis.check" -}}
+{{- range $path := splitList " " (index .Chart.Annotations "stasis/refused-values") -}}
+{{- $keys := splitList "." $path -}}
+{{- $section := $.Values -}}
+{{- range initial $keys -}}
+{{- $section = default dict (get $section .) -}}
+{{- end -}}
+{{- if hasKey $section (last $keys) -}}
+{{- fail (printf "the chart %s has no value %s" $.Chart.Name $path) -}}
+{{- end -}}
+{{- end -}}
 {{- include "stasis.check-storage" . -}}
 {{- if regexMatch "(:[^/]*|@.*)$" .Values.daemonset.image.repository -}}
 {{- fail (printf "daemonset.image.repository is a name without a tag or digest, not %s; the tag belongs into daemonset.image.tag" .Values.daemonset.image.repository) -}}
