@@ -7,7 +7,6 @@
 #include "base/http/client.h"
 
 #include <assert.h>
-#include <curl/curl.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -169,17 +168,17 @@ static void client_cancel(void *transport, void *context)
 /* Asks curl which exchanges have ended, and marks them. */
 static void client_collect_results(struct http_client *client)
 {
-    CURLMsg *message;
-    int left;
+    CURLcode result;
+    CURL *easy;
 
-    while ((message = curl_multi_info_read(client->multi, &left)) != NULL) {
+    while ((easy = http_multi_next_ended(client->multi, &result))) {
         struct http_exchange *exchange = NULL;
 
-        (void)curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)&exchange);
-        if (message->msg != CURLMSG_DONE || exchange->finished)
+        (void)curl_easy_getinfo(easy, CURLINFO_PRIVATE, (char **)&exchange);
+        if (exchange->finished)
             continue;
-        if (message->data.result != CURLE_OK && !exchange->error.code)
-            http_exchange_explain(exchange, message->data.result, &exchange->error);
+        if (result != CURLE_OK && !exchange->error.code)
+            http_exchange_explain(exchange, result, &exchange->error);
         exchange_finish(exchange);
     }
 }
@@ -329,18 +328,6 @@ static void client_free(void *transport)
     curl_global_cleanup();
 }
 
-static bool client_configure_curl(struct http_client *client)
-{
-    client->multi = curl_multi_init();
-    return client->multi &&
-           !curl_multi_setopt(client->multi, CURLMOPT_SOCKETFUNCTION, curl_wants_socket) &&
-           !curl_multi_setopt(client->multi, CURLMOPT_SOCKETDATA, client) &&
-           !curl_multi_setopt(client->multi, CURLMOPT_TIMERFUNCTION, curl_wants_timer) &&
-           !curl_multi_setopt(client->multi, CURLMOPT_TIMERDATA, client) &&
-           !curl_multi_setopt(client->multi, CURLMOPT_PIPELINING, (long)CURLPIPE_NOTHING) &&
-           !curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_KEPT);
-}
-
 int http_client_new(struct loop *loop, const struct http_server *server, struct http_transport *ret,
                     struct error *error)
 {
@@ -358,7 +345,8 @@ int http_client_new(struct loop *loop, const struct http_server *server, struct 
     client->resolver = http_resolver_new(server->url, server->codes->unreachable);
     loop_add_timer(loop, LOOP_NEVER, client_timer, client, &client->timer);
     loop_add_timer(loop, LOOP_NEVER, client_run_deferred, client, &client->deferred);
-    if (!client_configure_curl(client)) {
+    client->multi = http_multi_new(curl_wants_socket, curl_wants_timer, client, CONNECTIONS_KEPT);
+    if (!client->multi) {
         client_free(client);
         return error_set(error, "out-of-memory", ENOMEM, "Can't start the HTTP client");
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A client for one HTTP server, based on libcurl. It runs in the caller's loop without threads, and
  * blocks only to resolve the name of the server (base/http/resolve.h). It does not follow
- * redirects. */
+ * redirects. base/http/curl-shared.h compares it with the client for stores. */
 #pragma once
 
 #include "base/http/transport.h"

@@ -54,129 +54,58 @@ void http_library_load(void)
     (void)find_function("curl_global_init");
 }
 
-CURLcode curl_global_init(long flags)
-{
-    FORWARD(curl_global_init, flags);
-}
+/* Defines the function `name` with these parameters, whose names follow once more. */
+#define DEFINE_FORWARD(type, name, parameters, ...) \
+    type name parameters                            \
+    {                                               \
+        FORWARD(name, __VA_ARGS__);                 \
+    }
 
-void curl_global_cleanup(void)
-{
-    FORWARD(curl_global_cleanup);
-}
-
-curl_version_info_data *curl_version_info(CURLversion version)
-{
-    FORWARD(curl_version_info, version);
-}
-
-CURL *curl_easy_init(void)
-{
-    FORWARD(curl_easy_init);
-}
+DEFINE_FORWARD(CURLcode, curl_global_init, (long flags), flags)
+DEFINE_FORWARD(void, curl_global_cleanup, (void), )
+DEFINE_FORWARD(curl_version_info_data *, curl_version_info, (CURLversion version), version)
+DEFINE_FORWARD(CURL *, curl_easy_init, (void), )
+DEFINE_FORWARD(CURLHcode, curl_easy_header,
+               (CURL * handle, const char *name, size_t index, unsigned origin, int request,
+                struct curl_header **ret),
+               handle, name, index, origin, request, ret)
+DEFINE_FORWARD(CURLcode, curl_easy_pause, (CURL * handle, int mask), handle, mask)
+DEFINE_FORWARD(const char *, curl_easy_strerror, (CURLcode code), code)
+DEFINE_FORWARD(void, curl_easy_cleanup, (CURL * handle), handle)
+DEFINE_FORWARD(CURLM *, curl_multi_init, (void), )
+DEFINE_FORWARD(CURLMcode, curl_multi_add_handle, (CURLM * multi, CURL *handle), multi, handle)
+DEFINE_FORWARD(CURLMcode, curl_multi_remove_handle, (CURLM * multi, CURL *handle), multi, handle)
+DEFINE_FORWARD(CURLMcode, curl_multi_assign, (CURLM * multi, curl_socket_t socket, void *data),
+               multi, socket, data)
+DEFINE_FORWARD(CURLMcode, curl_multi_perform, (CURLM * multi, int *ret_running), multi, ret_running)
+DEFINE_FORWARD(CURLMcode, curl_multi_poll,
+               (CURLM * multi, struct curl_waitfd fds[], unsigned count, int msec, int *ret_ready),
+               multi, fds, count, msec, ret_ready)
+DEFINE_FORWARD(CURLMcode, curl_multi_socket_action,
+               (CURLM * multi, curl_socket_t socket, int events, int *ret_running), multi, socket,
+               events, ret_running)
+DEFINE_FORWARD(CURLMsg *, curl_multi_info_read, (CURLM * multi, int *ret_left), multi, ret_left)
+DEFINE_FORWARD(CURLMcode, curl_multi_cleanup, (CURLM * multi), multi)
+DEFINE_FORWARD(struct curl_slist *, curl_slist_append, (struct curl_slist * list, const char *text),
+               list, text)
+DEFINE_FORWARD(void, curl_slist_free_all, (struct curl_slist * list), list)
 
 /* The last argument of these functions is a long, a curl_off_t or a pointer, depending on the
  * option. All three have the same size on the supported machines, so any of them can be forwarded
  * as a pointer. */
 _Static_assert(sizeof(long) == sizeof(void *) && sizeof(curl_off_t) == sizeof(void *), "64 bits");
 
-#define LAST_ARGUMENT(before)    \
-    va_list more;                \
-    void *last;                  \
-    va_start(more, before);      \
-    last = va_arg(more, void *); \
-    va_end(more)
+#define DEFINE_FORWARD_OPTION(type, name, handle_type, option_type) \
+    type name(handle_type *handle, option_type option, ...)         \
+    {                                                               \
+        va_list more;                                               \
+        void *last;                                                 \
+        va_start(more, option);                                     \
+        last = va_arg(more, void *);                                \
+        va_end(more);                                               \
+        FORWARD(name, handle, option, last);                        \
+    }
 
-CURLcode curl_easy_setopt(CURL *handle, CURLoption option, ...)
-{
-    LAST_ARGUMENT(option);
-    FORWARD(curl_easy_setopt, handle, option, last);
-}
-
-CURLcode curl_easy_getinfo(CURL *handle, CURLINFO info, ...)
-{
-    LAST_ARGUMENT(info);
-    FORWARD(curl_easy_getinfo, handle, info, last);
-}
-
-CURLHcode curl_easy_header(CURL *handle, const char *name, size_t index, unsigned int origin,
-                           int request, struct curl_header **ret)
-{
-    FORWARD(curl_easy_header, handle, name, index, origin, request, ret);
-}
-
-CURLcode curl_easy_pause(CURL *handle, int mask)
-{
-    FORWARD(curl_easy_pause, handle, mask);
-}
-
-const char *curl_easy_strerror(CURLcode code)
-{
-    FORWARD(curl_easy_strerror, code);
-}
-
-void curl_easy_cleanup(CURL *handle)
-{
-    FORWARD(curl_easy_cleanup, handle);
-}
-
-CURLM *curl_multi_init(void)
-{
-    FORWARD(curl_multi_init);
-}
-
-CURLMcode curl_multi_setopt(CURLM *multi, CURLMoption option, ...)
-{
-    LAST_ARGUMENT(option);
-    FORWARD(curl_multi_setopt, multi, option, last);
-}
-
-CURLMcode curl_multi_add_handle(CURLM *multi, CURL *handle)
-{
-    FORWARD(curl_multi_add_handle, multi, handle);
-}
-
-CURLMcode curl_multi_remove_handle(CURLM *multi, CURL *handle)
-{
-    FORWARD(curl_multi_remove_handle, multi, handle);
-}
-
-CURLMcode curl_multi_assign(CURLM *multi, curl_socket_t socket, void *data)
-{
-    FORWARD(curl_multi_assign, multi, socket, data);
-}
-
-CURLMcode curl_multi_perform(CURLM *multi, int *ret_running)
-{
-    FORWARD(curl_multi_perform, multi, ret_running);
-}
-
-CURLMcode curl_multi_poll(CURLM *multi, struct curl_waitfd fds[], unsigned int count, int msec,
-                          int *ret_ready)
-{
-    FORWARD(curl_multi_poll, multi, fds, count, msec, ret_ready);
-}
-
-CURLMcode curl_multi_socket_action(CURLM *multi, curl_socket_t socket, int events, int *ret_running)
-{
-    FORWARD(curl_multi_socket_action, multi, socket, events, ret_running);
-}
-
-CURLMsg *curl_multi_info_read(CURLM *multi, int *ret_left)
-{
-    FORWARD(curl_multi_info_read, multi, ret_left);
-}
-
-CURLMcode curl_multi_cleanup(CURLM *multi)
-{
-    FORWARD(curl_multi_cleanup, multi);
-}
-
-struct curl_slist *curl_slist_append(struct curl_slist *list, const char *text)
-{
-    FORWARD(curl_slist_append, list, text);
-}
-
-void curl_slist_free_all(struct curl_slist *list)
-{
-    FORWARD(curl_slist_free_all, list);
-}
+DEFINE_FORWARD_OPTION(CURLcode, curl_easy_setopt, CURL, CURLoption)
+DEFINE_FORWARD_OPTION(CURLcode, curl_easy_getinfo, CURL, CURLINFO)
+DEFINE_FORWARD_OPTION(CURLMcode, curl_multi_setopt, CURLM, CURLMoption)

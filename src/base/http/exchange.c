@@ -13,7 +13,6 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "base/http/printable.h"
 
 #define CONNECT_MSEC 10000L
 
@@ -75,30 +74,18 @@ static bool set_connection(struct http_exchange *exchange)
            !curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, skip_connect);
 }
 
-static bool add_header(struct http_exchange *exchange, const char *name, const char *value)
-{
-    CLEANUP(free_ptr) char *line = text_format("%s: %s", name, value);
-    struct curl_slist *longer = curl_slist_append(exchange->headers, line);
-
-    assert(!strpbrk(line, "\r\n"));
-    if (longer)
-        exchange->headers = longer;
-    return longer != NULL;
-}
-
 static bool add_headers(struct http_exchange *exchange, const struct http_request *request)
 {
-    const struct http_header *header = request->headers;
+    for (const struct http_header *header = request->headers; header && header->name; header++) {
+        CLEANUP(free_ptr) char *line = text_format("%s: %s", header->name, header->value);
 
-    for (; header && header->name; header++) {
-        if (!add_header(exchange, header->name, header->value))
+        assert(!strpbrk(line, "\r\n"));
+        if (!http_list_append(&exchange->headers, line))
             return false;
     }
     /* curl would send "Expect: 100-continue" with a large body and wait for the answer. An empty
      * header prevents that. */
-    if (request->body.data && !add_header(exchange, "Expect", ""))
-        return false;
-    return !curl_easy_setopt(exchange->easy, CURLOPT_HTTPHEADER, exchange->headers);
+    return !request->body.data || http_list_append(&exchange->headers, "Expect:");
 }
 
 static bool set_blob(CURL *easy, CURLoption option, const char *text)
@@ -158,20 +145,21 @@ static char *make_url(struct http_exchange *exchange, const char *target)
     return text_format("https://%s%s%s", server->tls_server_name, path ? path : "", target);
 }
 
-static bool set_url(struct http_exchange *exchange, const char *target, const char *address)
+static bool set_target(struct http_exchange *exchange, const struct http_request *request,
+                       const char *address)
 {
-    CLEANUP(free_ptr) char *url = make_url(exchange, target);
-    const char *proxy = exchange->client->server.proxy;
-    CURL *easy = exchange->easy;
+    CLEANUP(free_ptr) char *url = make_url(exchange, request->target);
 
-    if (proxy && (curl_easy_setopt(easy, CURLOPT_PROXY, proxy) ||
-                  curl_easy_setopt(easy, CURLOPT_NOPROXY, "")))
-        return false;
-    if (address)
-        exchange->addresses = curl_slist_append(NULL, address);
-    return !curl_easy_setopt(easy, CURLOPT_URL, url) &&
-           !curl_easy_setopt(easy, CURLOPT_RESOLVE, exchange->addresses) &&
-           !curl_easy_setopt(easy, CURLOPT_CONNECT_TO, exchange->connect_to);
+    return add_headers(exchange, request) &&
+           (!address || http_list_append(&exchange->addresses, address)) &&
+           http_set_options(exchange->easy,
+                            &(struct http_options){.url = url,
+                                                   .proxy = exchange->client->server.proxy,
+                                                   .headers = exchange->headers,
+                                                   .addresses = exchange->addresses,
+                                                   .connect_msec = CONNECT_MSEC,
+                                                   .problem = exchange->problem}) &&
+           !curl_easy_setopt(exchange->easy, CURLOPT_CONNECT_TO, exchange->connect_to);
 }
 
 static bool set_body(struct http_exchange *exchange, const struct http_request *request)
@@ -194,20 +182,6 @@ static bool set_body(struct http_exchange *exchange, const struct http_request *
     return good;
 }
 
-/* HTTP/1.1 instead of HTTP/2: every server supports it, a stream does not share its connection, and
- * the libcurl of Debian 12 loses connections that several HTTP/2 requests share. */
-static bool set_protocol(struct http_exchange *exchange)
-{
-    CURL *easy = exchange->easy;
-
-    return !curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https") &&
-           !curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
-           !curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_MSEC) &&
-           set_connection(exchange) &&
-           !curl_easy_setopt(easy, CURLOPT_USERAGENT, "stasis/" STASIS_VERSION) &&
-           !curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, exchange->problem);
-}
-
 int http_exchange_prepare(struct http_exchange *exchange, const struct http_request *request,
                           struct error *error)
 {
@@ -221,9 +195,9 @@ int http_exchange_prepare(struct http_exchange *exchange, const struct http_requ
     if (r < 0)
         return r;
     exchange->easy = curl_easy_init();
-    if (!exchange->easy || !set_url(exchange, request->target, address) ||
-        !set_body(exchange, request) || !add_headers(exchange, request) ||
-        !set_trust(exchange->easy, &exchange->client->server) || !set_protocol(exchange))
+    if (!exchange->easy || !set_target(exchange, request, address) ||
+        !set_body(exchange, request) || !set_trust(exchange->easy, &exchange->client->server) ||
+        !set_connection(exchange))
         return error_set(error, "out-of-memory", ENOMEM, "Can't prepare a request to %s",
                          exchange->client->server.url);
     return 0;
@@ -241,8 +215,7 @@ void http_exchange_explain(const struct http_exchange *exchange, CURLcode result
     const struct http_server *server = &exchange->client->server;
     const struct http_codes *codes = server->codes;
     const char *url = server->url;
-    const char *reason = *exchange->problem ? exchange->problem : curl_easy_strerror(result);
-    CLEANUP(free_ptr) char *problem = printable_copy(reason, strlen(reason), CURL_ERROR_SIZE);
+    CLEANUP(free_ptr) char *problem = http_problem_text(result, exchange->problem);
     long number = 0;
 
     (void)curl_easy_getinfo(exchange->easy, CURLINFO_OS_ERRNO, &number);

@@ -3,10 +3,8 @@
  * libcurl. */
 #pragma once
 
-#include <curl/curl.h>
-#include <stdbool.h>
-
 #include "base/http/client.h"
+#include "base/http/curl-shared.h"
 #include "base/http/resolve.h"
 
 struct http_client {

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/http/grpc.h"
 
-#include <curl/curl.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdbool.h>
@@ -14,6 +13,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
+#include "base/http/curl-shared.h"
 #include "base/http/grpc-memory.h"
 #include "base/http/printable.h"
 
@@ -296,26 +296,13 @@ static int finish_exchange(const struct exchange *exchange, struct error *error)
     return 0;
 }
 
-static void record_result(struct exchange *exchange)
-{
-    const CURLMsg *message;
-    int left;
-
-    while ((message = curl_multi_info_read(exchange->grpc->multi, &left))) {
-        if (message->msg != CURLMSG_DONE)
-            continue;
-        exchange->result = message->data.result;
-        exchange->finished = true;
-    }
-}
-
 static int advance_exchange(struct exchange *exchange, struct error *error)
 {
     int running, r;
 
     if (curl_multi_perform(exchange->grpc->multi, &running) != CURLM_OK)
         return error_set(error, "system", EIO, "The HTTP client has failed");
-    record_result(exchange);
+    exchange->finished = http_multi_next_ended(exchange->grpc->multi, &exchange->result) != NULL;
     r = deliver_messages(exchange, error);
     if (r < 0)
         return r;
@@ -375,18 +362,12 @@ static char *timeout_header(unsigned msec)
 static bool add_headers(struct exchange *exchange)
 {
     CLEANUP(free_ptr) char *timeout = timeout_header(exchange->call->timeout_msec);
+
     /* gRPC requires "te: trailers". The empty "accept:" removes a default header of curl. */
-    const char *const lines[] = {"content-type: application/grpc", "te: trailers",
-                                 "accept:", timeout};
-
-    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        struct curl_slist *longer = curl_slist_append(exchange->headers, lines[i]);
-
-        if (!longer)
-            return false;
-        exchange->headers = longer;
-    }
-    return curl_easy_setopt(exchange->easy, CURLOPT_HTTPHEADER, exchange->headers) == CURLE_OK;
+    return http_list_append(&exchange->headers, "content-type: application/grpc") &&
+           http_list_append(&exchange->headers, "te: trailers") &&
+           http_list_append(&exchange->headers, "accept:") &&
+           http_list_append(&exchange->headers, timeout);
 }
 
 /* libcurl 7.88, the version of Debian 12, corrupts a reused connection with prior knowledge of
@@ -404,17 +385,16 @@ static bool set_exchange_options(struct exchange *exchange)
     char *url = text_format("http://localhost/%s/%s", exchange->call->service->name,
                             exchange->method->name);
     bool good = add_headers(exchange);
-
-    good = good && !curl_easy_setopt(easy, CURLOPT_URL, url);
-    good = good && !curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http");
     /* Ignores proxies from the environment: the socket is local. */
-    good = good && !curl_easy_setopt(easy, CURLOPT_PROXY, "");
+    const struct http_options options = {.url = url, .proxy = "", .headers = exchange->headers};
+
+    good = good && http_set_options(easy, &options);
+    good = good && !curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http");
     good = good && !curl_easy_setopt(easy, CURLOPT_UNIX_SOCKET_PATH, exchange->grpc->socket_path);
     good = good &&
            !curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE);
     good = good && !curl_easy_setopt(easy, CURLOPT_FRESH_CONNECT, (long)!can_reuse());
     good = good && !curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, (long)!can_reuse());
-    good = good && !curl_easy_setopt(easy, CURLOPT_USERAGENT, "stasis/" STASIS_VERSION);
     good = good && !curl_easy_setopt(easy, CURLOPT_POST, 1L);
     good = good && !curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE,
                                      (curl_off_t)exchange->request.length);

@@ -9,6 +9,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
+#include "base/http/curl-shared.h"
 
 #define NO_TIMER UINT64_MAX
 
@@ -66,14 +67,9 @@ struct pump *pump_new(void)
 
     pump->timer_usec = NO_TIMER;
     pump->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    pump->multi = curl_multi_init();
+    pump->multi = http_multi_new(note_socket, note_timer, pump, KEPT_CONNECTIONS);
     pump->easy = curl_easy_init();
-    if (pump->wake_fd < 0 || !pump->multi || !pump->easy ||
-        curl_multi_setopt(pump->multi, CURLMOPT_SOCKETFUNCTION, note_socket) ||
-        curl_multi_setopt(pump->multi, CURLMOPT_SOCKETDATA, pump) ||
-        curl_multi_setopt(pump->multi, CURLMOPT_TIMERFUNCTION, note_timer) ||
-        curl_multi_setopt(pump->multi, CURLMOPT_TIMERDATA, pump) ||
-        curl_multi_setopt(pump->multi, CURLMOPT_MAXCONNECTS, (long)KEPT_CONNECTIONS)) {
+    if (pump->wake_fd < 0 || !pump->multi || !pump->easy) {
         pump_free(pump);
         return NULL;
     }
@@ -157,13 +153,7 @@ void pump_read(struct pump *pump)
 
 bool pump_has_ended(struct pump *pump, CURLcode *ret_result)
 {
-    int left;
-    const CURLMsg *message = pump->running ? NULL : curl_multi_info_read(pump->multi, &left);
-
-    if (!message || message->msg != CURLMSG_DONE)
-        return false;
-    *ret_result = message->data.result;
-    return true;
+    return !pump->running && http_multi_next_ended(pump->multi, ret_result);
 }
 
 uint64_t pump_unacknowledged(const struct pump *pump)

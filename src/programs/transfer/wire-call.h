@@ -2,9 +2,8 @@
 /* The state of one request of a wire, for the files that implement programs/transfer/wire.h. */
 #pragma once
 
-#include <curl/curl.h>
-
 #include "base/basic/text.h"
+#include "base/http/curl-shared.h"
 #include "programs/transfer/addresses.h"
 #include "programs/transfer/network.h"
 #include "programs/transfer/route.h"

@@ -19,15 +19,6 @@ enum {
     LIFETIME_SECONDS = 60, /* new connections also go to the addresses that were found since */
 };
 
-static bool append_line(struct curl_slist **list, const char *line)
-{
-    struct curl_slist *longer = curl_slist_append(*list, line);
-
-    if (longer)
-        *list = longer;
-    return longer != NULL;
-}
-
 static bool headers_are_lines(const char *const *headers)
 {
     for (; headers && *headers; headers++) {
@@ -39,16 +30,15 @@ static bool headers_are_lines(const char *const *headers)
 
 /* "Expect" costs a round trip. It pays only with a server that refuses a large body by closing the
  * connection, which can destroy its answer. */
-static bool set_request_headers(struct wire_call *call)
+static bool add_request_headers(struct wire_call *call)
 {
     bool expect = call->length >= EXPECT_LEAST_BYTES && call->wire->network->upload_broke;
 
     for (const char *const *header = call->request->headers; header && *header; header++) {
-        if (!append_line(&call->header_list, *header))
+        if (!http_list_append(&call->header_list, *header))
             return false;
     }
-    return append_line(&call->header_list, expect ? "Expect: 100-continue" : "Expect:") &&
-           !curl_easy_setopt(call->easy, CURLOPT_HTTPHEADER, call->header_list);
+    return http_list_append(&call->header_list, expect ? "Expect: 100-continue" : "Expect:");
 }
 
 static bool set_method(const struct wire_call *call)
@@ -106,56 +96,45 @@ static curl_socket_t open_connection(void *context, curlsocktype purpose,
     return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
 }
 
-static bool set_route(struct wire_call *call)
+static long connect_limit_msec(const struct wire_call *call)
 {
-    const struct route *route = call->route;
-    CURL *easy = call->easy;
+    long msec = (long)(call->wire->network->settings.timeout_usec / 1000 / CONNECT_SHARE);
 
-    if (call->choice.list) {
-        CLEANUP(free_ptr)
-        char *line = text_format("%s:%s:%s", route->host, route->port, call->choice.list);
-
-        if (!append_line(&call->resolve_list, line))
-            return false;
-    }
-    /* The empty texts keep libcurl from reading the environment itself. */
-    return !curl_easy_setopt(easy, CURLOPT_URL, call->request->url) &&
-           !curl_easy_setopt(easy, CURLOPT_PATH_AS_IS, 1L) &&
-           !curl_easy_setopt(easy, CURLOPT_RESOLVE, call->resolve_list) &&
-           !curl_easy_setopt(easy, CURLOPT_PROXY, route->proxy ? route->proxy : "") &&
-           !curl_easy_setopt(easy, CURLOPT_NOPROXY, "") &&
-           !curl_easy_setopt(easy, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L) &&
-           !curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_connection);
+    if (call->request->local)
+        return LOCAL_CONNECT_MSEC;
+    return msec < CONNECT_LEAST_MSEC ? CONNECT_LEAST_MSEC : msec;
 }
 
-static bool set_time_limits(const struct wire_call *call)
+static bool add_addresses(struct wire_call *call)
 {
-    long connect_msec = (long)(call->wire->network->settings.timeout_usec / 1000 / CONNECT_SHARE);
-    bool local = call->request->local;
-    CURL *easy = call->easy;
+    CLEANUP(free_ptr)
+    char *line = text_format("%s:%s:%s", call->route->host, call->route->port, call->choice.list);
 
-    if (connect_msec < CONNECT_LEAST_MSEC)
-        connect_msec = CONNECT_LEAST_MSEC;
-    return !curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS,
-                             local ? (long)LOCAL_CONNECT_MSEC : connect_msec) &&
-           !curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, local ? (long)LOCAL_TOTAL_MSEC : 0L) &&
-           !curl_easy_setopt(easy, CURLOPT_MAXAGE_CONN, (long)IDLE_SECONDS) &&
-           !curl_easy_setopt(easy, CURLOPT_MAXLIFETIME_CONN, (long)LIFETIME_SECONDS);
+    return http_list_append(&call->resolve_list, line);
 }
 
-/* HTTP/1.1, because requests are only fast together if each has a connection. */
 static bool set_http(struct wire_call *call)
 {
+    const char *proxy = call->route->proxy;
+    const struct http_options options = {.url = call->request->url,
+                                         .proxy = proxy ? proxy : "",
+                                         .headers = call->header_list,
+                                         .addresses = call->resolve_list,
+                                         .connect_msec = connect_limit_msec(call),
+                                         .problem = call->problem};
+    long total_msec = call->request->local ? LOCAL_TOTAL_MSEC : 0;
     CURL *easy = call->easy;
 
-    return !curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https") &&
-           !curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
+    return http_set_options(easy, &options) && !curl_easy_setopt(easy, CURLOPT_PATH_AS_IS, 1L) &&
+           !curl_easy_setopt(easy, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L) &&
+           !curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_connection) &&
+           !curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, total_msec) &&
+           !curl_easy_setopt(easy, CURLOPT_MAXAGE_CONN, (long)IDLE_SECONDS) &&
+           !curl_easy_setopt(easy, CURLOPT_MAXLIFETIME_CONN, (long)LIFETIME_SECONDS) &&
            !curl_easy_setopt(easy, CURLOPT_HTTP_CONTENT_DECODING, 0L) &&
            !curl_easy_setopt(easy, CURLOPT_NETRC, (long)CURL_NETRC_IGNORED) &&
            !curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L) &&
-           !curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, (long)BUFFER_BYTES) &&
-           !curl_easy_setopt(easy, CURLOPT_USERAGENT, "stasis/" STASIS_VERSION) &&
-           !curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, call->problem);
+           !curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, (long)BUFFER_BYTES);
 }
 
 int wire_call_configure(struct wire_call *call, struct error *error)
@@ -175,8 +154,9 @@ int wire_call_configure(struct wire_call *call, struct error *error)
         r = address_book_choose(network->addresses, route->host, &call->choice, error);
     if (r < 0)
         return r;
-    if (!set_route(call) || !set_http(call) || !set_method(call) || !set_request_headers(call) ||
-        !set_time_limits(call) || (tls && !set_tls(call)) || !wire_call_set_callbacks(call))
+    if ((call->choice.list && !add_addresses(call)) || !add_request_headers(call) ||
+        !set_http(call) || !set_method(call) || (tls && !set_tls(call)) ||
+        !wire_call_set_callbacks(call))
         return error_set(error, "out-of-memory", ENOMEM, "libcurl refuses an option");
     return 0;
 }

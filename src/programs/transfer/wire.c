@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/basic/clock.h"
-#include "base/http/printable.h"
 #include "programs/transfer/pump.h"
 #include "programs/transfer/wire-call.h"
 
@@ -86,9 +85,8 @@ static int explain_result(const struct wire_call *call, CURLcode result, struct 
 {
     const char *proxy = call->route->proxy;
     /* libcurl quotes a malformed proxy with its password. */
-    bool plain = !*call->problem || (proxy && strchr(call->problem, '\''));
-    const char *reason = plain ? curl_easy_strerror(result) : call->problem;
-    CLEANUP(free_ptr) char *problem = printable_copy(reason, strlen(reason), CURL_ERROR_SIZE);
+    bool quotes = proxy && strchr(call->problem, '\'');
+    CLEANUP(free_ptr) char *problem = http_problem_text(result, quotes ? "" : call->problem);
 
     switch (result) {
     case CURLE_PEER_FAILED_VERIFICATION:

@@ -3,6 +3,7 @@
  * One HTTP request with its answer. It blocks, so each connection has a thread. This layer has TLS,
  * proxies, the addresses of a name, time limits and the rate limit. It follows no redirect, and
  * refuses plain HTTP except to loopback or if $STASIS_STORE_PLAIN_HTTP allows it.
+ * base/http/curl-shared.h compares it with the other HTTP client.
  */
 #pragma once
 
