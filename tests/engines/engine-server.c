@@ -11,8 +11,7 @@
  *     --uds PATH                    a unix socket instead
  *     --api-key KEY                 or VLLM_API_KEY
  *     --admin-api-key KEY           or SGLANG_ADMIN_API_KEY; a new SGLang pauses only with it
- *     --test-routes new|resume|old  old: no /checkpoint, and TensorRT-LLM wants no signature;
- *                                   resume: /checkpoint/resume instead of /checkpoint/restore
+ *     --test-routes new|old         old: no /checkpoint, and TensorRT-LLM wants no signature
  *     --test-gpu                    weights and cache are in device memory (libcuda.so.1)
  *     --test-mapped FILE            further weights, in a shared mapping
  *     --test-reread FILE            further weights, read for each answer
@@ -91,9 +90,9 @@ static const char *option_value(const char *name, const char *otherwise)
     return flag_find(name) ? flag_find(name)[1] : otherwise;
 }
 
-static bool routes_are(const char *kind)
+static bool has_old_routes(void)
 {
-    return is_same(option_value("--test-routes", "new"), kind);
+    return is_same(option_value("--test-routes", "new"), "old");
 }
 
 #define DRIVER_CALL(name, parameters, ...)           \
@@ -342,8 +341,7 @@ static int checkpoint_route(const struct client *client)
         stage = before == RUNNING ? PREPARING : stage;
         return 200;
     }
-    if (!request_is(client, "POST",
-                    routes_are("resume") ? "/checkpoint/resume" : "/checkpoint/restore"))
+    if (!request_is(client, "POST", "/checkpoint/restore"))
         return 404;
     if (before == PREPARING)
         return 400;
@@ -386,7 +384,7 @@ static int trtllm_route(const struct client *client)
 
     if (!releases && !request_is(client, "POST", "/resume_memory"))
         return 404;
-    if (!routes_are("old"))
+    if (!has_old_routes())
         return 401;
     if (!can_free_memory())
         return 500;
@@ -407,7 +405,7 @@ static int state_report(void)
 /* 0 if the request has the key that its route wants, or else the status. */
 static int key_refusal(const struct client *client)
 {
-    bool is_admin = engine == SGLANG && !routes_are("old") &&
+    bool is_admin = engine == SGLANG && !has_old_routes() &&
                     (strstr(client->path, "/checkpoint/") || strchr(client->path, '_'));
     const char *key = is_admin ? option_value("--admin-api-key", getenv("SGLANG_ADMIN_API_KEY"))
                                : option_value("--api-key", getenv("VLLM_API_KEY"));
@@ -434,7 +432,7 @@ static int request_route(const struct client *client)
     }
     if (request_is(client, "POST", "/v1/completions"))
         return text_generate(client->body, false);
-    if (strstr(client->path, "/checkpoint/") && !routes_are("old") &&
+    if (strstr(client->path, "/checkpoint/") && !has_old_routes() &&
         (engine == SGLANG || (engine == VLLM && can_free_memory())))
         return checkpoint_route(client);
     return engine == VLLM     ? vllm_route(client)

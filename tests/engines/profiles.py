@@ -20,8 +20,6 @@ SLACK = 256 << 10  # stacks and buffers of the process
 # The start of the command, the engine with its arguments, and the routes that free and wake it.
 ENGINES = {
     "vllm": ((), ("vllm", "--enable-sleep-mode"), "/checkpoint/prepare", "/checkpoint/restore"),
-    "vllm-resume": ((), ("vllm", "--enable-sleep-mode", "--test-routes", "resume"),
-                    "/checkpoint/prepare", "/checkpoint/resume"),
     "vllm-old": (DEV_MODE, ("vllm", "--enable-sleep-mode", *OLD), "/sleep", "/wake_up"),
     "sglang": (ADMIN_KEY, ("sglang", "--enable-memory-saver", "--api-key", "key-of-users"),
                "/checkpoint/prepare", "/checkpoint/restore"),
