@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Two bytes of length, that many bytes as files.img, the rest as the stream of the socket with
- * inode 1: describing them and giving them a new network ends, and so does reading the result. */
+ * inode 1: giving them a new network ends, and so does reading the result. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,7 +38,6 @@ static void rewrite(enum foreign_policy foreign)
     struct network_plan plan = {.moves = &move,
                                 .move_count = 1,
                                 .foreign = foreign,
-                                .fresh_ports = true,
                                 .reserve = give_port,
                                 .context = &next,
                                 .clone = "c"};
@@ -59,7 +58,6 @@ static void rewrite(enum foreign_policy foreign)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    json_t *description = NULL;
     size_t length;
 
     if (images < 0)
@@ -71,8 +69,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         length = size - 2;
     fuzz_put(images, "files.img", data + 2, length);
     fuzz_put(images, "tcp-stream-1.img", data + 2 + length, size - 2 - length);
-    if (network_describe(images, &description, NULL) == 0)
-        json_decref(description);
     rewrite(FOREIGN_CLOSE);
     rewrite(FOREIGN_KEEP);
     return 0;

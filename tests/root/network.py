@@ -276,23 +276,6 @@ def running(copies):
     return copies
 
 
-def descriptions(source, copies):
-    done = run(REWRITE, "--describe", str(source.images))
-    told = json.loads(done.stdout)
-    equal(sorted(told["addresses"]), sorted([SOURCE4, SOURCE6]), "addresses")
-    ports = sorted(listener["port"] for listener in told["listeners"])
-    equal(ports, [7001, 7002, 7003, 7004], "listeners")
-    states = sorted(connection["state"].replace("fin-wait-2", "fin-wait-1")  # acknowledged yet?
-                    for connection in told["foreign"])
-    equal(states, sorted(["established"] * 6 + ["close-wait"] * 3 +
-                 ["last-ack", "fin-wait-1", "syn-sent"]), "states of foreign connections")
-    equal(len(told["inside"]), 12, "ends inside")
-    equal(len(told["udp"]), 4, "udp")
-    kernel = [name for name in told["unix"] if name["kind"] == "kernel"]
-    equal(len(kernel), 4, "kernel names")
-    equal(sum("cuda-uvmfd" in name["name"] for name in kernel), 1, "cuda name")
-
-
 def missing_addresses(source, copies):
     answer, holder = source.rewrite(source.directory / "missing")
     holder.stdin.close()
@@ -395,15 +378,6 @@ def exchanged(source, copies):
     equal(copies[1].summary["exchanged"], 2, "ports of the second")
 
 
-def fresh(source, copies):
-    answer, holder = source.rewrite(source.directory / "fresh", "--fresh", "--move",
-                                    f"{SOURCE4}={TARGETS[0][0]}", "--move",
-                                    f"{SOURCE6}={TARGETS[0][1]}")
-    holder.stdin.close()
-    holder.wait()
-    equal(answer, {"moved": 16, "exchanged": 9, "inside": 6, "closed": 12, "renamed": 0}, "answer")
-
-
 def lone_sockets(source, copies):
     for copy in running(copies):
         for name, result in ask(copy.target[0], 7001, "lone").items():
@@ -425,10 +399,8 @@ def end_copies(copies):
 
 
 TESTS = [
-    ("describes the sockets", descriptions),
     ("lists the addresses that have no place", missing_addresses),
     ("refuses foreign connections when told to", foreign_refused),
-    ("gives new ports when told to", fresh),
     ("restores at another address", restored),
     ("listeners answer at the new address", listeners),
     ("sockets tell the new address", addresses),

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * network_rewrite for tests/root/network.py:
- *   rewrite-network IMAGES OUTPUT [--move FROM=TO]... [--foreign close|keep|refuse] [--fresh]
- *                   [--clone NAME]
- *   rewrite-network --describe IMAGES
+ *   rewrite-network IMAGES OUTPUT [--move FROM=TO]... [--foreign close|keep|refuse] [--clone NAME]
  * Prints one JSON line; then holds the reserved ports until its standard input ends.
  */
 #include <fcntl.h>
@@ -75,18 +73,6 @@ static void read_option(struct options *options, const char *name, const char *v
         usage(name);
 }
 
-static int describe(const char *path)
-{
-    struct error error = ERROR_INIT;
-    json_t *description = NULL;
-
-    if (network_describe(open_directory(path), &description, &error) < 0)
-        return report(&error);
-    (void)json_dumpf(description, stdout, JSON_COMPACT);
-    json_decref(description);
-    return 0;
-}
-
 int main(int argc, char **argv)
 {
     struct port_reservation reservation = PORT_RESERVATION_INIT;
@@ -95,18 +81,13 @@ int main(int argc, char **argv)
     struct options options = {.plan = {.reserve = port_reservation_add, .context = &reservation}};
     char byte;
 
-    if (argc == 3 && text_equal(argv[1], "--describe"))
-        return describe(argv[2]);
     if (argc < 3)
         usage("IMAGES OUTPUT");
     options.plan.moves = options.moves;
-    for (int i = 3; i < argc; i++) {
-        if (text_equal(argv[i], "--fresh"))
-            options.plan.fresh_ports = true;
-        else if (i + 1 < argc)
-            read_option(&options, argv[i], argv[i + 1]), i++;
-        else
+    for (int i = 3; i < argc; i += 2) {
+        if (i + 1 == argc)
             usage(argv[i]);
+        read_option(&options, argv[i], argv[i + 1]);
     }
     if (network_rewrite(open_directory(argv[1]), open_directory(argv[2]), &options.plan, &summary,
                         &error) < 0) {

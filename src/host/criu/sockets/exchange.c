@@ -167,10 +167,9 @@ static int reserve_failed(const struct network_plan *plan, const struct port_req
 static int reserve_port(struct local_port *port, const struct network_plan *plan,
                         struct network_summary *summary, struct error *error)
 {
-    bool any = plan->fresh_ports && port->type == SOCK_STREAM && !port->fixed;
     struct port_request request = {.type = port->type,
                                    .address = port->endpoint.address,
-                                   .port = any ? 0 : port->endpoint.port,
+                                   .port = port->endpoint.port,
                                    .exact = port->fixed,
                                    .listens = port->listens,
                                    .v6_only = port->v6_only,

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -88,10 +87,8 @@ struct network_plan {
     /* Other copies use the same network. So listeners on ports that the kernel may have chosen get
      * new ones, unless others were connected to them, and all names change that can. */
     bool shared;
-    bool drops_connections;      /* CRIU will close all TCP connections (TCP_CLOSE) */
-    enum foreign_policy foreign; /* for all other connections to the outside */
-    /* Connections inside the tree get new ports even if theirs are free. */
-    bool fresh_ports;
+    bool drops_connections;              /* CRIU will close all TCP connections (TCP_CLOSE) */
+    enum foreign_policy foreign;         /* for all other connections to the outside */
     port_reserve_function *reserve;      /* NULL: all ports stay, and are not checked */
     name_reserve_function *reserve_name; /* NULL: all names count as free, all peers as present */
     void *context;                       /* argument for both */
@@ -123,18 +120,3 @@ struct network_summary {
  */
 int network_rewrite(int images, int output, const struct network_plan *plan,
                     struct network_summary *ret, struct error *error);
-
-/*
- * Describes the sockets, for people and for callers that make a plan:
- *
- *     {"addresses": [own ones that are neither wildcard nor loopback],
- *      "listeners": [{"address", "port", "family", "v6_only"}],
- *      "inside": [{"local", "remote", "state"}] (one for each end),
- *      "foreign": [{"local", "remote", "state", "unread", "unsent"}],
- *      "udp": [{"local", "remote"}], "other": [{"local"}],
- *      "unix": [{"name", "kind", "type", "listening"}]}
- *
- * "kind" is "path", "abstract" or "kernel" (chosen by the kernel or the CUDA library; these names
- * change for clones).
- */
-int network_describe(int images, json_t **ret, struct error *error);

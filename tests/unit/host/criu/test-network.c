@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* network_rewrite and network_describe, with images that are made here, some of them by nobody's
- * CRIU. */
+/* network_rewrite, with images that are made here, some of them by nobody's CRIU. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -200,6 +199,7 @@ static void wrong_plans_are_refused(void **state)
 
 struct ports {
     uint16_t taken, next;
+    bool all_taken;
     unsigned calls;
     int failure;
 };
@@ -213,25 +213,25 @@ static int give_port(const struct port_request *request, uint16_t *ret_port, voi
         return ports->failure;
     if (request->exact && request->port == ports->taken)
         return -EADDRINUSE;
-    *ret_port = request->port && request->port != ports->taken ? request->port : ports->next++;
+    *ret_port = request->port && request->port != ports->taken && !ports->all_taken ? request->port
+                                                                                    : ports->next++;
     return 0;
 }
 
-static int rewrite_ports(struct fixture *f, struct ports *ports, bool fresh)
+static int rewrite_ports(struct fixture *f, struct ports *ports)
 {
-    return rewrite(
-        f, &(struct network_plan){.reserve = give_port, .context = ports, .fresh_ports = fresh});
+    return rewrite(f, &(struct network_plan){.reserve = give_port, .context = ports});
 }
 
 static void both_ends_get_the_same_ports(void **state)
 {
     struct fixture *f = *state;
-    struct ports ports = {.next = 50000};
+    struct ports ports = {.next = 50000, .all_taken = true};
     struct saved_sockets saved;
 
     fixture_add_pair(f, "127.0.0.1", 1000, "127.0.0.1", 2000, false);
     fixture_add_pair(f, "127.0.0.1", 1000, "127.0.0.1", 3000, false); /* the same accepting port */
-    assert_int_equal(rewrite_ports(f, &ports, true), 0);
+    assert_int_equal(rewrite_ports(f, &ports), 0);
     assert_int_equal(f->summary.inside, 2);
     assert_int_equal(f->summary.exchanged, 3);
     assert_int_equal(ports.calls, 3);
@@ -255,7 +255,7 @@ static void listeners_keep_their_ports(void **state)
     (void)fixture_add_inet(
         f, &(struct inet){.local = "::", .local_port = 1000, .state = 10, .six = true});
     fixture_add_pair(f, "::ffff:127.0.0.1", 1000, "127.0.0.1", 2000, true);
-    assert_int_equal(rewrite_ports(f, &ports, false), 0);
+    assert_int_equal(rewrite_ports(f, &ports), 0);
     saved = read_output(f);
     assert_endpoint(&saved.sockets[1].local, "127.0.0.1:1000");
     assert_endpoint(&saved.sockets[1].remote, "127.0.0.1:50000");
@@ -269,11 +269,11 @@ static void taken_listeners_are_reported(void **state)
     struct ports ports = {.next = 50000, .taken = 1000};
 
     (void)fixture_add_inet(f, &(struct inet){.local = "0.0.0.0", .local_port = 1000, .state = 10});
-    assert_code(f, rewrite_ports(f, &ports, false), "address-taken");
+    assert_code(f, rewrite_ports(f, &ports), "address-taken");
     ports.failure = -EADDRNOTAVAIL;
-    assert_code(f, rewrite_ports(f, &ports, false), "address-missing");
+    assert_code(f, rewrite_ports(f, &ports), "address-missing");
     ports.failure = -EMFILE;
-    assert_code(f, rewrite_ports(f, &ports, false), "port-unavailable");
+    assert_code(f, rewrite_ports(f, &ports), "port-unavailable");
 }
 
 static void shared_networks_move_only_inner_listeners(void **state)
@@ -554,29 +554,14 @@ static void broken_streams_are_refused(void **state)
     }
 }
 
-static void sockets_are_described(void **state)
+static void names_are_printable(void **state)
 {
-    struct fixture *f = *state;
-    json_t *description = NULL;
+    uint8_t name[] = "\0a\nb\xff";
+    char *text = unix_name_text(&(ProtobufCBinaryData){.len = 5, .data = name});
 
-    (void)fixture_add_inet(f, &(struct inet){.local = "10.0.0.1", .local_port = 80, .state = 10});
-    fixture_add_pair(f, "127.0.0.1", 1000, "127.0.0.1", 2000, false);
-    fixture_add_stream(f, add_foreign(f, 8, 1000), "received", "sent");
-    fixture_add_unix(f, "\0a\nb\xff", 5);
-    assert_int_equal(file_write_atomic(f->images, "files.img", f->files.data, f->files.length), 0);
-    assert_int_equal(network_describe(f->images, &description, &f->error), 0);
-    assert_int_equal(json_array_size(json_object_get(description, "inside")), 2);
-    assert_int_equal(json_array_size(json_object_get(description, "addresses")), 1);
-    assert_string_equal(json_string_value(json_object_get(
-                            json_array_get(json_object_get(description, "foreign"), 0), "state")),
-                        "close-wait");
-    assert_int_equal(json_integer_value(json_object_get(
-                         json_array_get(json_object_get(description, "foreign"), 0), "unread")),
-                     8);
-    assert_string_equal(json_string_value(json_object_get(
-                            json_array_get(json_object_get(description, "unix"), 0), "name")),
-                        "@a\\x0ab\\xff");
-    json_decref(description);
+    (void)state;
+    assert_string_equal(text, "@a\\x0ab\\xff");
+    free(text);
 }
 
 /* ---- ports of this machine ---- */
@@ -634,7 +619,7 @@ int main(void)
         TEST(long_messages_are_read),
         TEST(every_cut_is_refused),
         TEST(broken_streams_are_refused),
-        TEST(sockets_are_described),
+        cmocka_unit_test(names_are_printable),
         TEST(kept_ports_are_taken_and_bindable),
     };
 
