@@ -140,7 +140,6 @@ static void start_lease(struct kube_controller *controller)
 {
     struct kube_lease_options options = *controller->options.lease;
 
-    assert(!options.once);
     options.acquired = lease_acquired;
     options.lost = lease_lost;
     options.context = controller;

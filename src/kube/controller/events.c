@@ -135,8 +135,6 @@ static json_t *involved_object(const struct kube_involved *involved)
     set_optional(object, "namespace", involved->namespace);
     set_optional(object, "name", involved->name);
     set_optional(object, "uid", involved->uid);
-    set_optional(object, "resourceVersion", involved->resource_version);
-    set_optional(object, "fieldPath", involved->field_path);
     return object;
 }
 
@@ -332,10 +330,9 @@ static uint64_t event_hash(const struct kube_involved *involved, enum kube_event
                            const char *reason, const char *message)
 {
     CLEANUP(free_ptr)
-    char *all =
-        text_format("%s\n%s\n%s\n%s\n%s\n%d\n%s\n%s", involved->kind,
-                    involved->namespace ? involved->namespace : "", involved->name, involved->uid,
-                    involved->field_path ? involved->field_path : "", (int)type, reason, message);
+    char *all = text_format("%s\n%s\n%s\n%s\n%d\n%s\n%s", involved->kind,
+                            involved->namespace ? involved->namespace : "", involved->name,
+                            involved->uid, (int)type, reason, message);
 
     return hash_text(all);
 }

@@ -29,8 +29,6 @@ struct kube_involved {
         *namespace; /* NULL or "" without a namespace; the event is then created in "default" */
     const char *name;
     const char *uid;
-    const char *resource_version; /* may be NULL */
-    const char *field_path;       /* "spec.containers{main}"; may be NULL */
 };
 
 enum kube_event_type { KUBE_EVENT_NORMAL, KUBE_EVENT_WARNING };

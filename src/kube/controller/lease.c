@@ -59,21 +59,14 @@ bool kube_lease_is_acquired(const struct kube_lease *lease)
 }
 
 /* Callers must return immediately, because the function may free the lease. */
-static void lease_lose(struct kube_lease *lease, const struct error *error)
-{
-    lease->is_acquired = false;
-    loop_timer_set(lease->expiry, LOOP_NEVER);
-    if (lease->options.once)
-        loop_timer_set(lease->timer, LOOP_NEVER);
-    lease->options.lost(error, lease->options.context);
-}
-
-static void lease_lose_with(struct kube_lease *lease, const char *code, const char *what)
+static void lease_lose(struct kube_lease *lease, const char *code, const char *what)
 {
     struct error error = ERROR_INIT;
 
     kube_error_set(&error, code, "Lease %s/%s: %s", lease->namespace, lease->name, what);
-    lease_lose(lease, &error);
+    lease->is_acquired = false;
+    loop_timer_set(lease->expiry, LOOP_NEVER);
+    lease->options.lost(&error, lease->options.context);
     error_done(&error);
 }
 
@@ -81,7 +74,7 @@ static void lease_expired(struct loop_source *source, uint64_t now_usec, void *c
 {
     (void)source;
     (void)now_usec;
-    lease_lose_with(context, "kube-lease-lost", "it could not be renewed in time");
+    lease_lose(context, "kube-lease-lost", "it could not be renewed in time");
 }
 
 /* Records the current version, and since when it is known. */
@@ -97,8 +90,7 @@ static void note_version(struct kube_lease *lease, const json_t *object)
     lease->version_seen_usec = loop_now(lease->loop);
 }
 
-static void lease_request_failed(struct kube_lease *lease, const struct kube_answer *answer,
-                                 const struct error *error)
+static void lease_request_failed(struct kube_lease *lease, const struct kube_answer *answer)
 {
     uint64_t pause = (uint64_t)RETRY_MSEC * 1000;
 
@@ -108,8 +100,6 @@ static void lease_request_failed(struct kube_lease *lease, const struct kube_ans
     if (pause > duration_usec(lease) / 3)
         pause = duration_usec(lease) / 3;
     lease_wait(lease, pause);
-    if (lease->options.once && !lease->is_acquired)
-        lease_lose(lease, error);
 }
 
 static void lease_written(struct kube_lease *lease, const json_t *object)
@@ -149,7 +139,7 @@ static void receive_written(const struct kube_answer *answer, const struct error
         (error_is(error, "kube-not-found") && !lease->creates))
         loop_timer_set(lease->timer, 0);
     else
-        lease_request_failed(lease, answer, error);
+        lease_request_failed(lease, answer);
 }
 
 static json_t *make_spec(struct kube_lease *lease)
@@ -216,16 +206,6 @@ static uint64_t holder_duration(const json_t *object)
     return (uint64_t)(seconds < DURATION_MAXIMUM_SEC ? seconds : DURATION_MAXIMUM_SEC) * 1000000;
 }
 
-/* With `once` there is no time to observe the lease, so its dates must do. */
-static bool is_expired_by_date(const struct kube_lease *lease, const json_t *object)
-{
-    const char *text = kube_text(object, "spec", "renewTime");
-    int64_t renewed = 0;
-
-    return !text || kube_time_parse(text, &renewed) < 0 ||
-           renewed + (int64_t)holder_duration(object) < loop_date(lease->loop);
-}
-
 static void lease_examine_holder(struct kube_lease *lease, const json_t *object)
 {
     /* Clocks of machines differ, so the holder's dates don't decide a takeover. The lease has
@@ -240,8 +220,8 @@ static void lease_examine_holder(struct kube_lease *lease, const json_t *object)
     /* Look more often than needed for the takeover, because the holder may release the lease
      * earlier. */
     loop_timer_set(lease->timer, over < look ? over : look);
-    if (lease->is_acquired || (lease->options.once && !is_expired_by_date(lease, object)))
-        lease_lose_with(lease, "kube-lease-held", "another instance has it");
+    if (lease->is_acquired)
+        lease_lose(lease, "kube-lease-held", "another instance has it");
 }
 
 static void receive_read(const struct kube_answer *answer, const struct error *error, void *context)
@@ -257,7 +237,7 @@ static void receive_read(const struct kube_answer *answer, const struct error *e
         return;
     }
     if (error) {
-        lease_request_failed(lease, answer, error);
+        lease_request_failed(lease, answer);
         return;
     }
     note_version(lease, answer->body);

@@ -23,13 +23,12 @@ struct kube_lease_options {
     unsigned duration_sec; /* 0: 15 */
     const json_t *labels;  /* for a new lease; may be NULL */
     const json_t *owners;  /* ownerReferences of a new lease; may be NULL */
-    bool once;             /* do not wait if another instance has the lease, but call `lost` */
 
     /* The functions may release or free the lease. */
     void (*acquired)(void *context);
 
-    /* The lease is lost. "kube-lease-held": another instance has it. Otherwise, the error of the
-     * renewal. Tries to acquire it again, except with `once`. */
+    /* The lease is lost. "kube-lease-held": another instance has it. "kube-lease-lost": it was not
+     * renewed in time. Tries to acquire it again. */
     void (*lost)(const struct error *error, void *context);
     void *context;
 };
