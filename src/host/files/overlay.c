@@ -57,11 +57,6 @@ static char *unescape_option(const char *text)
     return plain;
 }
 
-static bool is_option_on(const char *value)
-{
-    return text_equal(value, "on") || text_equal(value, "follow");
-}
-
 static void read_overlay_option(struct overlay *overlay, char *option)
 {
     char *value = strchr(option, '=');
@@ -76,14 +71,8 @@ static void read_overlay_option(struct overlay *overlay, char *option)
         overlay->upper = unescape_option(value);
     } else if (text_equal(option, "userxattr")) {
         overlay->user_attributes = true;
-    } else if (text_equal(option, "volatile")) {
-        overlay->is_volatile = true;
-    } else if (text_equal(option, "redirect_dir")) {
-        overlay->redirects = is_option_on(value);
     } else if (text_equal(option, "index")) {
-        overlay->indexed = is_option_on(value);
-    } else if (text_equal(option, "metacopy")) {
-        overlay->metadata_only = is_option_on(value);
+        overlay->indexed = text_equal(value, "on");
     }
 }
 
@@ -118,8 +107,6 @@ int overlay_find(const struct mount_table *table, struct overlay *ret, struct er
         return error_set(error, "rootfs-not-overlay", EOPNOTSUPP, "/ is only a part of an overlay");
     overlay.mount = root->id;
     overlay.device = root->device;
-    overlay.redirects = is_module_default("redirect_dir");
-    overlay.metadata_only = is_module_default("metacopy");
     overlay.indexed = is_module_default("index");
     read_options(&overlay, root->super_options ? root->super_options : "");
     if (!overlay.upper) {

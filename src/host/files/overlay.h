@@ -14,10 +14,7 @@ struct overlay {
     char *upper;          /* path of the upper layer in the mount namespace where it was mounted */
     char *upper_plain;    /* the same path, with backslashes taken literally */
     bool user_attributes; /* userxattr: it marks files with user.overlay.*, not trusted.overlay.* */
-    bool redirects;       /* redirect_dir: renamed directories may exist */
-    bool metadata_only;   /* metacopy: files of the upper layer may have no data */
     bool indexed;         /* index: all names of a file of a lower layer change together */
-    bool is_volatile;
 };
 
 #define OVERLAY_INIT ((struct overlay){0})

@@ -16,7 +16,6 @@ enum { PIECE = 1 << 20 };
 
 struct memory_save {
     const struct memory_selection *selection;
-    struct bulk_writer *bulk;
     struct bulk_sink *sink;
     uint64_t *sizes;
     struct helper *helper;
@@ -111,7 +110,6 @@ int memory_save_start(const struct memory_selection *selection, struct bulk_writ
     int r;
 
     save->selection = selection;
-    save->bulk = bulk;
     save->sizes = calloc(selection->count + 1, sizeof *save->sizes);
     if (!save->sizes)
         return error_set(error, "out-of-memory", ENOMEM, "Too many pieces of memory");

@@ -22,6 +22,7 @@
 #include "base/basic/child.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
+#include "base/proc/pagemap-scan.h"
 #include "operations/doctor/machine.h"
 #include "operations/doctor/small-file.h"
 #include "operations/doctor/trial.h"
@@ -29,13 +30,6 @@
 #ifndef CLONE_NEWTIME
 #define CLONE_NEWTIME 0x00000080
 #endif
-
-/* linux/fs.h of 6.7 and newer; headers of Debian 12 lack it. */
-struct pagemap_scan {
-    uint64_t size, flags, start, end, walk_end, vector, vector_length, maximum_pages;
-    uint64_t category_inverted, category_mask, category_any_of_mask, return_mask;
-};
-#define PAGEMAP_SCAN_REQUEST _IOWR('f', 16, struct pagemap_scan)
 
 /* linux/sched.h of 5.5 and newer. */
 struct clone_request {

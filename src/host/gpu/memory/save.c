@@ -49,7 +49,6 @@ struct worker_problems {
 };
 
 struct device_save {
-    struct bulk_writer *bulk;
     unsigned threads;
     struct bulk_sink *sink;
     struct stasis_cu_uuid gpu_uuids[VAULT_GPUS];
@@ -403,7 +402,6 @@ int device_save_prepare(struct bulk_writer *bulk, const struct device_save_optio
     int r;
 
     save->near = save->far = -1;
-    save->bulk = bulk;
     save->buffer_sizes = options->buffer_sizes;
     save->room = options->room;
     save->threads = device_save_threads();

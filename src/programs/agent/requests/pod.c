@@ -84,7 +84,6 @@ static void read_status(struct pod_container *container, const json_t *status, b
     container->running = json_is_object(kube_get(status, "state", "running"));
     container->ready = json_is_true(json_object_get(status, "ready"));
     container->failed = !restarts && json_is_object(ended) && kube_number(ended, "exitCode") != 0;
-    container->restarts = (int)kube_number(status, "restartCount");
 }
 
 static void read_containers(struct pod *pod, const json_t *object)
@@ -223,7 +222,6 @@ struct pod *pod_read(const json_t *object)
     pod->initialized = kube_condition_is_true(object, "Initialized");
     pod->capture_reported = is_reported(object, CONDITION_CHECKPOINTED);
     pod->restore_reported = is_reported(object, CONDITION_RESTORED);
-    pod->has_address = kube_text(object, "status", "podIP") != NULL;
     read_containers(pod, object);
     read_volumes(pod, kube_get(object, "spec", "volumes"));
     return pod;

@@ -34,7 +34,6 @@ struct pod_container {
     char *id; /* without "containerd://"; NULL: not created yet */
     bool running, ready;
     bool failed; /* ended with another status than 0, and is not started again */
-    int restarts;
 };
 
 enum pod_volume_kind { POD_VOLUME_CLAIM, POD_VOLUME_EMPTY, POD_VOLUME_HOST, POD_VOLUME_OTHER };
@@ -67,8 +66,7 @@ struct pod {
     bool deleted; /* its deletion was requested; it may still run */
     bool ready, initialized;
     bool capture_reported, restore_reported; /* a condition has the result */
-    bool has_address;
-    bool has_hooks; /* its annotations have an engine or a profile */
+    bool has_hooks;                          /* its annotations have an engine or a profile */
     struct pod_container *containers;
     size_t container_count;
     struct pod_volume *volumes;

@@ -45,16 +45,14 @@ static void test_options(void **state)
                      0);
     assert_string_equal(overlay.upper, "/var/lib/a:b,c d\\e/diff");
     assert_string_equal(overlay.upper_plain, "/var/lib/a\\:b,c d\\\\e/diff");
-    assert_true(overlay.redirects && overlay.metadata_only && overlay.indexed);
-    assert_true(overlay.user_attributes && overlay.is_volatile);
+    assert_true(overlay.indexed && overlay.user_attributes);
     assert_int_equal(overlay.mount, 1);
     overlay_done(&overlay);
     assert_int_equal(find("1 0 0:30 / / rw - overlay o rw,upperdir=/u,redirect_dir=nofollow,"
                           "metacopy=off,index=off\n",
                           &overlay, NULL),
                      0);
-    assert_false(overlay.redirects || overlay.metadata_only || overlay.indexed);
-    assert_false(overlay.user_attributes || overlay.is_volatile);
+    assert_false(overlay.indexed || overlay.user_attributes);
     overlay_done(&overlay);
 }
 
