@@ -173,6 +173,7 @@ def test_captured_and_restored(setup):
     target.delete()
 
 
+@pytest.mark.long
 def test_left_running(setup):
     """A container that is captured and goes on; two copies of it"""
     source = setup.workload()
@@ -187,6 +188,7 @@ def test_left_running(setup):
         container.delete()
 
 
+@pytest.mark.long
 def test_several_processes(setup):
     """Three processes with device memory, one without, and one that was forked from the first"""
     source = setup.workload("--processes", "3", "--idle-child", "--forked-child")
@@ -208,6 +210,7 @@ def restored_into(container):
 
 
 @pytest.mark.parametrize("env", [{}, PRELOADED], ids=["staged", "direct"])
+@pytest.mark.long(but=["direct"])
 def test_another_gpu(setup, gpus, env):
     """A container gets its own GPU, although the machine still has the one of the source"""
     if env is None:
@@ -270,6 +273,7 @@ def test_handed_over(setup):
         container.delete()
 
 
+@pytest.mark.long
 def test_copies_in_one_network(setup):
     """Processes that open memory by CUDA IPC find those of their own copy"""
     need_library()
@@ -287,6 +291,7 @@ def test_copies_in_one_network(setup):
         container.delete()
 
 
+@pytest.mark.long
 def test_handed_over_by_users(setup):
     """The same for a user who is not root, and in a user namespace"""
     need_library()
@@ -430,6 +435,7 @@ def test_restored_by_itself(setup):
         target.delete()
 
 
+@pytest.mark.long
 def test_failures(setup):
     """A capture that fails leaves the container's GPU state as it was"""
     for environment, more in ((None, ()), (PRELOADED, ("device-memory", "device-memory-saved"))):
@@ -445,6 +451,7 @@ def test_failures(setup):
 
 
 @pytest.mark.parametrize("point", ["device-memory", "frozen", "device-memory-read"])
+@pytest.mark.long(but=["frozen"])
 def test_death_of_the_agent(setup, own_network, point):
     """The container gets its device memory back when the agent and its operation are killed"""
     del own_network
@@ -471,6 +478,7 @@ def test_death_of_the_agent(setup, own_network, point):
     source.stop()
 
 
+@pytest.mark.long
 def test_failed_restores(setup):
     """A restore that fails with the GPU in the middle is undone; the next one succeeds"""
     for name, environment, more in (("hard", None, ()),

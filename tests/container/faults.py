@@ -31,7 +31,7 @@ import fault_tools  # noqa: E402
 import machine  # noqa: E402
 from fault_containers import SETTLE_TIMEOUT, Captured, Setup, Target, answer_of  # noqa: E402
 from fault_tools import kill, tree_of  # noqa: E402
-from harness import Failure, Report, alive, check, wait_until  # noqa: E402
+from harness import Failure, Report, alive, check, tiers, wait_until  # noqa: E402
 
 POINTS = HERE.parents[1] / "src/base/basic/fault-points.def"
 EXIT_DAMAGED = 4
@@ -45,6 +45,14 @@ RESTORE_POINTS_OF_OTHERS = {"restore-record", "restore-device-memory"}
 AFTER_REHEARSAL = {"restore-resumed", "nsrestore-release"}  # when processes already run
 
 WITH_TARGET = ("placeholder", "stop", "shim")  # with them the target ends
+
+# What `make test` runs: the steps that only a container has, and a sample of the rest.
+SAMPLE = [
+    "capture: capture-rootfs *", "capture: --leave-running capture-frozen kill", "rehearsal: restore-restored fail",
+    "restore: restore-memory fail", "restore: restore-rootfs fail", "restore: nsrestore-* fail",
+    "killed: capture criu at capture-frozen", "killed: restore nsrestore at restore-restored",
+    "room: capture 80% *", "room: the target is read-only", "damage: rootfs.tar",
+]
 
 
 def points_of(*prefixes, without=()):
@@ -567,8 +575,9 @@ def inner_pid(pid):
 
 def run_all(settings, here):
     suite = Suite(settings, here)
+    names = tiers.choose([name for name, _ in suite.cases()], SAMPLE, settings.tier)
     chosen = [(name, function) for name, function in suite.cases()
-              if not settings.only or re.search(settings.only, name)]
+              if name in names and re.search(settings.only or "", name)]
     report = Report(len(chosen))
     for name, function in chosen:
         if not report.run(name, suite.run_case, function):
@@ -582,6 +591,7 @@ def main():
     parser.add_argument("--build", type=lambda path: pathlib.Path(path).resolve(),
                         default=HERE.parents[1] / "build")
     parser.add_argument("--only", help="a regular expression for the names of cases")
+    parser.add_argument("--tier", **tiers.OPTION)
     settings = parser.parse_args()
     settings.snapshotctl = str(settings.build / "src/programs/snapshotctl/snapshotctl")
     try:

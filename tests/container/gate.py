@@ -168,6 +168,7 @@ def test_source(setup):
         equal((copy.control / "libstasis-gpumem.so").exists(), True, "the library")
 
 
+@pytest.mark.long
 def test_killed_before_prepare(setup):
     """The gate leaves a started source alone, and the next operation saves it"""
     with Labelled(setup) as pod:
@@ -205,6 +206,7 @@ def abandoned_source(setup):
         yield pod
 
 
+@pytest.mark.long
 def test_killed_waker(setup):
     """The next operation wakes the source, and saves it. The gate opens before that operation ends"""
     with abandoned_source(setup) as pod:
@@ -235,6 +237,7 @@ def test_source_ends(setup):
 
 
 @pytest.mark.parametrize("late", ["probe", "hook"])
+@pytest.mark.long
 def test_source_is_late(setup, late):
     """It is given up before the kubelet would kill it"""
     never = {"ready": [{"file": {"path": "/never"}, "repeat": True, "timeoutSeconds": 600}]}
@@ -262,6 +265,7 @@ UNSAVED = {
 
 
 @pytest.mark.parametrize("code", UNSAVED)
+@pytest.mark.long(but=["source-no-probe"])
 def test_not_saved(setup, code):
     """A container that can't be a source starts cold"""
     with Labelled(setup, **UNSAVED[code]) as pod:
@@ -283,6 +287,7 @@ def test_wrong_copy(setup, snapshot):
 
 
 @pytest.mark.parametrize("victim", ["operation", "everything"])
+@pytest.mark.long(but=["everything"])
 def test_killed_restore(setup, snapshot, victim):
     """A copy that was not woken never serves. Its container waits again, or ends if files remain"""
     with Labelled(setup) as pod:

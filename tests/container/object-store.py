@@ -8,7 +8,7 @@ from harness import check, program, stores
 def test_restore_into_a_container(own_network, here):
     del own_network
     pod = here.containerd("1.7", "runc", node=here.node("one")).cri.run_pod("web")
-    source = pod.run("distroless", "source", ["/bin/workload", "big-memory", "--dir", "/tmp"])
+    source = pod.run("distroless", "source", ["/bin/workload", "forked-memory", "--dir", "/tmp"])
     target = pod.run("distroless", "target", ["/bin/workload", "heap-stack", "--dir", "/tmp"])
     source.wait_text("ready")
     target.wait_text("ready")
@@ -19,4 +19,4 @@ def test_restore_into_a_container(own_network, here):
         product.must("checkpoint", "--pid", source.pid, "--id", "web", "--cache", "none", **variables)
         answer = product.must("restore", "web", "--container-pid", target.pid, **variables).json()
     lab.Counting(answer["pid"], target).expect_count(2)
-    check(answer["traffic"]["received"] > 200 << 20, f"the memory from the store, seen {answer['traffic']}")
+    check(answer["traffic"]["received"] > 40 << 20, f"the memory from the store, seen {answer['traffic']}")

@@ -194,6 +194,7 @@ def test_newcomers(setup):
     target.delete()
 
 
+@pytest.mark.long
 def test_newcomers_without_rights(setup):
     """restores: it also waits in an ordinary container, which can trace nobody"""
     target = setup.containerd.run("python", setup.here.next_name("plain"), ["sleep", "1000002"])
@@ -288,6 +289,7 @@ def test_programs_of_the_host(setup):
         contains(late.communicate(timeout=60)[0], "went on")
 
 
+@pytest.mark.long
 def test_killed_alone(setup):
     """restores: there, too, all helpers end when snapshotctl is killed"""
     with host_in_reach(setup) as (target, restore, _):
@@ -324,6 +326,7 @@ def test_captures(setup):
         source.delete()
 
 
+@pytest.mark.long
 def test_trusted(setup):
     """checkpoints: CAP_SYS_PTRACE is no reason in a user namespace, in a privileged container, and in one
     that is trusted"""

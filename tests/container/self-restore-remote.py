@@ -8,7 +8,7 @@ import pytest
 from harness import SOURCE, children, contains, equal, program, run, stores
 
 BUNDLE = "/usr/local/lib/stasis"
-COMMAND = ["/bin/workload", "big-memory", "--dir", "/tmp"]
+COMMAND = ["/bin/workload", "forked-memory", "--dir", "/tmp"]
 
 
 class Scene:

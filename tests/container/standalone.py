@@ -196,6 +196,7 @@ def setup_in_bed(here):
     return Setup(here)
 
 
+@pytest.mark.long
 def test_story_in_python(setup):
     """From a checkpoint job to two restored pods: the example in Python"""
     whole_story(setup, "python", ["/usr/bin/python3", f"{BUNDLE}/examples/workload.py"], "python-1")
@@ -214,6 +215,7 @@ finally:
 """
 
 
+@pytest.mark.long
 def test_story_with_a_fork(setup):
     """The same with memory that a child shares"""
     whole_story(setup, "python", ["/usr/bin/python3", "-c", FORKS, f"{BUNDLE}/examples/workload.py"], "forks-1")
@@ -285,6 +287,7 @@ def test_signals_and_status(setup):
     equal(status_of(second), 0, "status")
 
 
+@pytest.mark.long
 def test_much_memory(setup):
     """Memory that is saved beside CRIU's images, of which two processes share a part"""
     command = ["/bin/workload", "forked-memory", "--dir", "/tmp"]

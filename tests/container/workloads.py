@@ -34,7 +34,19 @@ import cases_target  # noqa: E402
 import cases_undo  # noqa: E402
 import lab  # noqa: E402
 import machine  # noqa: E402
-from harness import Failure, Report, check, equal, wait_until  # noqa: E402
+from harness import Failure, Report, check, equal, tiers, wait_until  # noqa: E402
+
+# What `make test` runs: the advisories, what a target has no right to, and a sample of each other file.
+SAMPLE = [
+    "crafted: *", "more than the target: *", "another seccomp filter *", "a target with few rights",
+    "server: on another node*", "distroless: tcp-loopback", "distroless: posix-shm", "a user that is not root",
+    "user namespace, containerd 2.1 crun", "a volume that the target lacks", "containerd 2.1 crun, there and *",
+    "everyday: the worker of a hardened server", "everyday: refused: a file in /dev", "files: of an emptyDir",
+    "files: weights on another volume", "group: *", "inside: programs of the container",
+    "neighbours: two engines in a pod", "node: the tmpfs of NVIDIA's toolkit", "node: files of hooks, containerd",
+    "node: another driver build", "rehearsed: tcp-listener", "target: too little memory",
+    "undo: failures in a container of a user",
+]
 
 
 def run_case(work, name, function, arguments):
@@ -60,8 +72,9 @@ def all_cases(settings):
              *cases_groups.cases(), *cases_inside.cases(), *cases_neighbours.cases(),
              *cases_node.cases(), *cases_rehearsal.cases(), *cases_target.cases(),
              *cases_undo.cases()]
+    names = tiers.choose([case[0] for case in cases], SAMPLE, settings.tier)
     return [case for case in cases
-            if any(fnmatch.fnmatch(case[0], pattern) for pattern in settings.only or ["*"])]
+            if case[0] in names and any(fnmatch.fnmatch(case[0], pattern) for pattern in settings.only or ["*"])]
 
 
 def run_all(here, settings, cases):
@@ -87,6 +100,7 @@ def parse_arguments():
     parser.add_argument("--snapshotctl", default=str(build / "src/programs/snapshotctl/snapshotctl"))
     parser.add_argument("--workload", default=str(build / "tests/root/workloads/workload-static"))
     parser.add_argument("--only", action="append", metavar="PATTERN", help="names of cases")
+    parser.add_argument("--tier", **tiers.OPTION)
     parser.add_argument("--list", action="store_true", help="print the names of the cases")
     parser.add_argument("--jobs", type=int, default=3, help="cases at the same time")
     settings = parser.parse_args()

@@ -328,6 +328,7 @@ def test_snapshotctl_preflight_knows_the_gpus(setup):
 
 
 @pytest.mark.fake_only
+@pytest.mark.long
 def test_snapshotctl_gives_up_in_the_driver(setup):
     # CRIU is killed then. That is not what users have to know.
     tool = Snapshotctl(setup)

@@ -37,6 +37,7 @@ def test_again_and_again(setup):
         source.verify_sums()
 
 
+@pytest.mark.long
 def test_compressed(setup):
     source = never_pauses(setup)
     for method in ("lz4", "zstd", "auto"):
@@ -66,6 +67,7 @@ def test_program_of_another_user(setup):
         saved_twice(source)
 
 
+@pytest.mark.long
 def test_user_with_many_pieces(setup):
     # Unless a program has rights, the kernel compares its limit of open files with the number of
     # descriptors that its user has in sockets: those of its memory, and of other programs.
@@ -90,6 +92,7 @@ def test_monitor_of_wandb(setup):
           "WANDB_X_DISABLE_STATS=true" in done.errors, str(done))
 
 
+@pytest.mark.long
 def test_two_captures_at_once(setup):
     # Of different stores, which don't know of each other: one at most gets the program.
     source = never_pauses(setup)
@@ -105,6 +108,7 @@ def test_two_captures_at_once(setup):
     source.verify_sums()
 
 
+@pytest.mark.long
 def test_memory_stays_away_while_it_is_copied(setup):
     # CRIU has ended by then, and the other threads of the program run.
     source = never_pauses(setup)
@@ -143,6 +147,7 @@ def test_source_continues_while_the_buffer_is_written(setup):
 
 
 @pytest.mark.parametrize("size", ["1M", "11M", "26M"])
+@pytest.mark.long
 def test_buffer_for_a_part_of_the_memory(setup, size):
     source = on_two_gpus(setup)
     answer = source.save("--leave-running", "--gpu-buffer", size)
@@ -173,6 +178,7 @@ def limited(setup, limit, *more):
                    program("CUDA_ODD_WORKLOAD"), *more, "quiet")
 
 
+@pytest.mark.long
 def test_few_descriptors(setup):
     # Too few to open those of all pieces once more. What is freed is free all the same.
     source = limited(setup, 64, "--pieces", 40)
@@ -187,6 +193,7 @@ def test_few_descriptors(setup):
     check(re.search(r"Max open files +64 ", limits), limits)
 
 
+@pytest.mark.long
 def test_fewer_descriptors_than_pieces(setup):
     # Neither the command nor its helpers may open all pieces at once. CRIU needs more than that, and so
     # does the stand-in to make the memory again.
@@ -227,6 +234,7 @@ def kept_memory(pid):
     return sum(seen.values())
 
 
+@pytest.mark.long
 def test_the_driver_gets_memory_back(setup):
     # What is freed after a restore is free, though descriptors had kept it.
     pieces, size = 300, 2 << 20
@@ -288,6 +296,7 @@ def test_suspend_with_first_memory(setup):
     source.verify()
 
 
+@pytest.mark.long
 def test_gpu_without_room_for_a_context(setup):
     # The program can see it, and has no memory there that would have to be copied.
     gpus = [f"gpu {GPU_A} 143771 0 Fake H200", f"gpu {GPU_B} 0 1 Fake H200"]
@@ -299,6 +308,7 @@ def test_gpu_without_room_for_a_context(setup):
     source.verify_sums()
 
 
+@pytest.mark.long
 def test_gpu_that_does_not_admit_the_worker(setup):
     # The driver can't stand in for it, as the memory was away before. The program learns nothing of it.
     gpu = f"gpu {GPU_A} 1000 0 Fake H200"
@@ -413,6 +423,7 @@ def test_processes_open_memory_of_each_other(setup):
     check(done == (0, "", ""), str(done))
 
 
+@pytest.mark.long
 def test_handles_from_before(setup):
     # A handle of CUDA IPC is as good after a restore.
     saved_twice(odd(setup, "opens"))
@@ -493,6 +504,7 @@ __attribute__((constructor)) static void wait_in_constructor(void)
 """
 
 
+@pytest.mark.long
 def test_checkpoint_while_a_plugin_is_loaded(setup):
     path = setup.folder / "slow.so"
     subprocess.run(["cc", "-shared", "-fPIC", "-Wl,-z,lazy", "-o", path, "-x", "c", "-", "-L", program("FAKE_CUDA"),
@@ -500,6 +512,7 @@ def test_checkpoint_while_a_plugin_is_loaded(setup):
     Program(setup, sys.executable, "-c", PLUGIN, path).save("--leave-running")
 
 
+@pytest.mark.long
 def test_libraries_are_loaded_while_functions_are_looked_up(setup):
     # The linker still writes to the pages where the library replaces functions.
     done = run_with(True, [program("CUDA_ODD_WORKLOAD"), "loads"], FAKE_CUDA_CONFIG=str(setup.config),
@@ -510,6 +523,7 @@ def test_libraries_are_loaded_while_functions_are_looked_up(setup):
 # Programs with odd habits
 
 
+@pytest.mark.long
 def test_program_that_forks(setup):
     # A thread that is stopped within fork() holds locks that the driver needs. That passes, and nothing
     # may hang.
@@ -553,18 +567,22 @@ def test_forked_worker(setup):
     saved_twice(source)
 
 
+@pytest.mark.long
 def test_program_that_spawns(setup):
     saved_twice(odd(setup, "spawns"))
 
 
+@pytest.mark.long
 def test_program_whose_threads_end(setup):
     saved_twice(odd(setup, "threads"))
 
 
+@pytest.mark.long
 def test_program_that_jumps_out_of_the_driver(setup):
     saved_twice(odd(setup, "jumps"))
 
 
+@pytest.mark.long
 def test_program_that_closes_descriptors_first(setup):
     saved_twice(odd(setup, "closes"))
 
@@ -578,6 +596,7 @@ def test_program_that_loses_its_descriptors(setup):
     source.verify()
 
 
+@pytest.mark.long
 def test_huge_pages_do_not_fill_gaps(setup):
     source = Program(setup, sys.executable, pathlib.Path(__file__).with_name("sparse-workload.py"))
     before = int(status_field(source.pid, source.pid, "RssAnon").split()[0])

@@ -11,6 +11,7 @@ PATHS = {"direct": "direct", "staged": "driver"}  # as a manifest and as --gpu-m
 
 
 @pytest.mark.parametrize("path", PATHS)
+@pytest.mark.long(but=["direct"])
 def test_flips(folder, monkeypatch, path):
     (folder / "machine").write_text("")
     monkeypatch.setenv("FAKE_CUDA_CONFIG", str(folder / "machine"))

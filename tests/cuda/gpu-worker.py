@@ -28,6 +28,7 @@ def refuse_contexts(source, result=2, megabytes=100):
 
 
 @pytest.mark.parametrize("result, reason", [(2, "has no room"), (46, "does not accept")], ids=["full", "exclusive"])
+@pytest.mark.long
 def test_staged_without_a_context(setup, result, reason):
     setup.machine(TWO_GPUS[0])
     source = never_pauses(setup)
@@ -52,6 +53,7 @@ def test_staged_if_one_of_two_gpus_is_full(setup):
     source.verify_sums()
 
 
+@pytest.mark.long
 def test_suspend_without_a_context(setup):
     setup.machine(TWO_GPUS[0])
     source, files = never_pauses(setup), setup.folder / "files"
@@ -109,6 +111,7 @@ def test_without_the_search_for_zeros(setup, rule, reason):
     source.verify()
 
 
+@pytest.mark.long
 def test_compiler_beside_the_driver(setup):
     # As with the chart's gpu.libraries: the folder is in no search path.
     source, folder = odd(setup, "quiet"), setup.folder / "driver"

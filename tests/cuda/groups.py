@@ -87,6 +87,7 @@ def test_a_member_fails(setup):
 
 
 @pytest.mark.fake_only
+@pytest.mark.long
 def test_a_member_is_killed(setup):
     pair = Pair(setup)
     for fault in ("capture-check", "capture-locked", "capture-frozen", "capture-seal", "image-rename"):
@@ -97,6 +98,7 @@ def test_a_member_is_killed(setup):
 
 
 @pytest.mark.fake_only
+@pytest.mark.long
 def test_a_member_gives_up_in_the_last_step(setup):
     pair = Pair(setup)
     first, late = pair.start_checkpoint(0), pair.start_checkpoint(1, fault="capture-published:stop")
@@ -129,6 +131,7 @@ def test_options_have_to_agree(setup):
 
 
 @pytest.mark.fake_only
+@pytest.mark.long
 def test_a_member_is_missing_or_hangs(setup):
     pair = Pair(setup)
     equal(pair.finish([pair.start_checkpoint(0, "--timeout", 1)])[0].code, "group-timeout")
@@ -142,6 +145,7 @@ def test_a_member_is_missing_or_hangs(setup):
 
 
 @pytest.mark.fake_only
+@pytest.mark.long
 def test_restores_fail_together(setup):
     pair = Pair(setup)
     pair.save("--leave-running")

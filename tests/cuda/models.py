@@ -65,6 +65,7 @@ class Saved:
 
 
 @pytest.mark.parametrize("where", ["host", "device"])
+@pytest.mark.long(but=["device"])
 def test_weights_come_from_the_file(setup, where):
     saved = Saved(setup, where)
     shown = saved.inspect()

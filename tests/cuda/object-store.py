@@ -17,6 +17,7 @@ def started_minio(own_network):
 
 
 @pytest.mark.parametrize("memory", ["direct", "driver"])
+@pytest.mark.long(but=["direct"])
 def test_device_memory(minio, setup, memory):
     store = minio.store()
     setup.environment |= {**store.environment, "STASIS_CACHE": "none"}

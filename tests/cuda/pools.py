@@ -35,6 +35,7 @@ def path_and_bytes(source: Program, *options: str) -> tuple[str, int]:
     ("direct", (100, 3 * MIB, 8 * MIB), ("direct", 12 * MIB)),
     ("direct", (100,), ("direct", 16 * MIB)),  # the library has only memory that it keeps
     (None, (100, 3 * MIB, 8 * MIB), ("staged", 0))])
+@pytest.mark.long(but=["direct-sizes0-*"])
 def test_saved_and_restored(setup: Setup, value: str | None, sizes: tuple[int, ...], expected: tuple[str, int]) -> None:
     source = Program(setup, *WORKLOAD, "serve", *sizes, options=("--env", f"STASIS_GPU_POOLS={value}") if value else ())
     assert path_and_bytes(source, "--leave-running") == expected

@@ -55,14 +55,17 @@ def test_settings_of_dynamo(setup, variables):
     saved_twice(source)
 
 
+@pytest.mark.long
 def test_two_ranks_on_one_gpu(setup):
     saved_twice(ranks(setup, *NCCL, gpus=1, options=["--wait-on-host"]))
 
 
+@pytest.mark.long
 def test_four_ranks(setup):
     saved_twice(ranks(setup, *NCCL, count=4, gpus=4, options=("--ahead", 5)))
 
 
+@pytest.mark.long
 def test_eight_ranks(setup):
     saved_twice(ranks(setup, *NCCL, count=8, gpus=8))
 
@@ -72,6 +75,7 @@ def test_ranks_that_see_one_gpu_each(setup):
     saved_twice(ranks(setup, *NCCL, count=3, gpus=3, options=["--own-gpu"]))
 
 
+@pytest.mark.long
 def test_descriptors_that_are_kept(setup):
     # PyTorch keeps those of segments that it shares, and others take them whenever they like.
     source = ranks(setup, "kept", "legacy")
@@ -87,6 +91,7 @@ def test_descriptors_that_are_kept(setup):
     saved_twice(source)
 
 
+@pytest.mark.long
 def test_two_gpus_of_one_process(setup):
     # Its threads don't reach the same point together, so some attempts to stop it fail.
     setup.machine(*GPUS[:2])
@@ -159,6 +164,7 @@ def test_the_driver_fails_for_one_rank(setup):
     source.verify()
 
 
+@pytest.mark.long
 def test_a_capture_that_fails(setup):
     # By an error or by SIGKILL: all ranks go on, or all are in the snapshot.
     source = ranks(setup, *NCCL)
@@ -173,6 +179,7 @@ def test_a_capture_that_fails(setup):
             source.verify()
 
 
+@pytest.mark.long
 def test_a_restore_gives_up_on_a_driver_that_hangs(setup):
     source = ranks(setup, *NCCL)
     source.save()
@@ -185,6 +192,7 @@ def test_a_restore_gives_up_on_a_driver_that_hangs(setup):
     source.verify()
 
 
+@pytest.mark.long
 def test_a_rank_that_ends(setup):
     # The others wait for it on their GPUs for ever: no capture, and nothing hangs.
     source = ranks(setup, "descriptor", count=3)

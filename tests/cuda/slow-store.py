@@ -39,6 +39,7 @@ def save_and_restore(store, source):
     source.verify()
 
 
+@pytest.mark.long
 def test_tree(setup, store):
     save_and_restore(store, tree_workload(setup, "big-memory"))
     store.expect_many_reads()
@@ -49,6 +50,7 @@ def test_deleted_files(setup, store):
     save_and_restore(store, tree_workload(setup, "deleted-file"))
 
 
+@pytest.mark.long
 def test_gpu(setup, store):
     save_and_restore(store, Program(setup, program("CUDA_DIRECT_WORKLOAD"), "--memory", "192M"))
     store.expect_many_reads()

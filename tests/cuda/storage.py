@@ -189,6 +189,7 @@ def test_driver_fails(setup):
         owner.ok("free")
 
 
+@pytest.mark.long
 def test_restore_fails(setup):
     setup.machine(DRIVER)
     workload, pids = captured(setup, "--processes", 2)
@@ -277,6 +278,7 @@ def test_worker_killed_in_between(setup):
     owner.error("gpu-memory-lost", "roll-back")
 
 
+@pytest.mark.long
 def test_owner_killed(setup):
     setup.machine(DRIVER)
     for group in (False, True):

@@ -146,6 +146,7 @@ def test_suspend_fails_or_is_killed(subject):
             check(not any(subject.files.iterdir()), f"{point}{how}: nothing is left")
 
 
+@pytest.mark.long
 def test_resume_fails_or_is_killed(subject):
     check(len(points("resume-")) > 3, "there are fault points")
     for point in points("resume-"):
@@ -161,6 +162,7 @@ def test_resume_fails_or_is_killed(subject):
             check(not any(subject.files.iterdir()), f"{point}{how}: nothing is left")
 
 
+@pytest.mark.long
 def test_killed_at_any_moment(subject):
     # Not only where somebody thought of it.
     for number in range(24):
@@ -192,6 +194,7 @@ def names_with_keeper(root, alone):
     return names if alone or "stasis-keeper" in names.values() else None
 
 
+@pytest.mark.long
 def test_killed_with_its_helpers(subject):
     # All but the keeper, which is there for this.
     for point, stays in (("suspend-locked", False), ("suspend-saved", False),
@@ -276,6 +279,7 @@ def test_stays_suspended_with_damaged_files(subject):
     subject.verify()
 
 
+@pytest.mark.long
 def test_stays_suspended_without_room_on_the_gpu(setup, subject):
     setup.machine(GPU, f"{USE} {subject.pid} 600")
     subject.suspend()
@@ -293,6 +297,7 @@ def test_stays_suspended_without_room_on_the_gpu(setup, subject):
 
 
 @pytest.mark.subject(memory="driver")
+@pytest.mark.long
 def test_suspend_fails_when_others_have_taken_the_gpu(setup, subject):
     # The workload can't continue yet. What the message advises brings it back.
     setup.machine(GPU, f"{USE} {subject.pid} 600", f"{USE} {os.getpid()} 500")
@@ -310,6 +315,7 @@ def test_suspend_fails_when_others_have_taken_the_gpu(setup, subject):
     subject.verify()
 
 
+@pytest.mark.long
 def test_suspend_fails_in_the_driver(setup, subject):
     # Memory that has been away is not exported any more, so that comes first.
     for line in ("fail export 999", "fail lock 999", "fail checkpoint 999", "crash checkpoint",
@@ -368,6 +374,7 @@ def test_memory_that_was_exported_twice(subject):
 
 
 @pytest.mark.parametrize("kind", ["closed", "ended"])
+@pytest.mark.long
 def test_memory_that_is_no_longer_shared(setup, kind):
     subject = Subject(setup, sys.executable, SHARING_WORKLOAD, kind)
     try:
@@ -415,6 +422,7 @@ def test_second_resume_after_a_failed_mapping(subject):
     subject.verify()
 
 
+@pytest.mark.long
 def test_interrupted(subject):
     # By Ctrl-C, at any moment: the one or the other.
     for number in range(8):
@@ -427,6 +435,7 @@ def test_interrupted(subject):
         subject.verify()
 
 
+@pytest.mark.long
 def test_worker_that_hangs(setup, subject):
     setup.machine("hang blocking-event")
     subject.expect_refused("helper-hung", "suspend", subject.name, "--to", subject.files,
@@ -455,6 +464,7 @@ def test_trees_of_others(setup):
     workload.verify()
 
 
+@pytest.mark.long
 def test_a_part_of_a_workload(setup):
     # Its memory is not in its process, so that nothing can save the whole.
     subject = Subject(setup, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"), *DIRECT)

@@ -31,6 +31,7 @@ class Source(Program):
 
 
 @pytest.mark.parametrize("path", ["staged", "storage"])
+@pytest.mark.long(but=["storage"])
 def test_paths_of_the_driver(setup, store, path):
     if path == "storage":
         setup.machine("driver 13040", f"gpu {GPU_A} 1000 0 Fake H200")
@@ -44,6 +45,7 @@ def test_paths_of_the_driver(setup, store, path):
     source.verify()
 
 
+@pytest.mark.long
 def test_direct_memory_leaves_while_it_is_saved(setup, store):
     source = Source(setup, program("CUDA_DIRECT_WORKLOAD"), "--memory", "130M")
     command = source.start("checkpoint", source.name, "--leave-running", fault="capture-device-memory-saved:stop")

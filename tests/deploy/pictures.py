@@ -274,6 +274,7 @@ def test_archives(setup):
         equal(content[0]["RepoTags"], [wanted], target)
 
 
+@pytest.mark.long
 def test_interrupted(setup):
     """A build that is told to end, at any time, leaves nothing, and no half archive"""
     before = setup.state(), archive_sizes(setup)

@@ -44,6 +44,7 @@ def notes_of(saved):
 
 
 @pytest.mark.parametrize("name", ENGINES)
+@pytest.mark.long(but=["vllm", "sglang", "trtllm"])
 def test_traffic_does_not_grow_the_snapshot(machine, name):
     start, arguments, frees, wakes = ENGINES[name]
     server = Server(machine, "llm", [*start, *engine(*arguments, "--test-gpu")])
@@ -125,6 +126,7 @@ def fetched(name):
     return pathlib.Path(folder)
 
 
+@pytest.mark.long
 def test_the_real_llama_server(machine):
     command = [fetched("llama-server") / "bin/llama-server", "--model", fetched("model") / "model.gguf",
                "--ctx-size", "512", "--threads", "1", "--port", "0", "--api-key", "key-of-users"]

@@ -15,6 +15,7 @@
   bitflips     damage all over a snapshot, which has to be found
   namespaces   mounts and networks that the machine does not see
   report       what meson reads (TAP)
+  tiers        which cases `make test` runs, and which `make test-long`
   plugin, tap  options and fixtures of pytest, and its report for meson
   diagnostics  saves stacks and logs of a failure, by the program collector.py
   keeper       ends everything that a suite has started, even if the suite was killed

@@ -8,7 +8,7 @@ import tempfile
 
 import pytest
 
-from harness import diagnostics, environment, programs, run
+from harness import diagnostics, environment, programs, run, tiers
 from harness.namespaces import NETWORK, unshare
 from harness.tap import Tap
 
@@ -22,18 +22,38 @@ def pytest_addoption(parser):
                     help="the build directory whose programs are tested (default: build)")
     group.addoption("--criu", default="criu", metavar="PROGRAM", help="a CRIU, for suites that start one")
     group.addoption("--real", action="store_true", help="tests/cuda: use the driver of this machine")
+    group.addoption("--tier", **tiers.OPTION)
     group.addoption("--tap", action="store_true", help="print TAP, a line as each test ends")
 
 
 @pytest.hookimpl(trylast=True)  # after the reporter that --tap replaces
 def pytest_configure(config):
     programs.build = config.getoption("--build").resolve()
+    config.addinivalue_line("markers", "long(but=[]): only in `make test-long`, except the cases with such ids")
     environment.isolate()
     diagnostics.begin()
     if config.getoption("--tap"):
         config.pluginmanager.unregister(config.pluginmanager.getplugin("terminalreporter"))
         config.option.tbstyle = "short"
         config.pluginmanager.register(Tap())
+
+
+def id_of(item):
+    return item.callspec.id if hasattr(item, "callspec") else ""
+
+
+@pytest.hookimpl(tryfirst=True)  # before -k hides the cases that a pattern is for
+def pytest_collection_modifyitems(config, items):
+    if not (tier := config.getoption("--tier")):
+        return
+    long = set()
+    for function in {item.function for item in items}:
+        cases = [item for item in items if item.function is function]
+        for item in cases:
+            for mark in item.iter_markers("long"):
+                if id_of(item) in tiers.choose([*map(id_of, cases)], mark.kwargs.get("but", []), "long"):
+                    long.add(item)
+    items[:] = [item for item in items if (item in long) == (tier == "long")]
 
 
 @pytest.hookimpl(hookwrapper=True)

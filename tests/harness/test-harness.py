@@ -89,6 +89,35 @@ def test_chosen_by_name(start):
     contains(output, "Bail out!")
 
 
+TIERS = '''
+import pytest
+
+def test_story():
+    pass
+
+@pytest.mark.long
+def test_depth():
+    pass
+
+@pytest.mark.long(but=["a*"])
+@pytest.mark.parametrize("name", ["ab", pytest.param("ac", marks=pytest.mark.long), "b"])
+def test_matrix(name):
+    pass
+'''
+
+
+def test_each_case_is_in_one_tier(start):
+    equal(outcome(start(TIERS, "--tier", "default")), (0, "1..2\nok 1 - story\nok 2 - matrix: ab\n"))
+    equal(outcome(start(TIERS, "--tier", "long")), (0, "1..3\nok 1 - depth\nok 2 - matrix: ac\nok 3 - matrix: b\n"))
+    contains(outcome(start(TIERS))[1], "1..5\n")
+
+
+def test_a_sample_that_names_no_case(start):
+    status, output = outcome(start(TIERS.replace("a*", "renamed"), "--tier", "default"))
+    assert status != 0, output
+    contains(output, "Bail out!", "a case with a name like 'renamed'")
+
+
 def test_a_suite_that_cannot_be_loaded(start):
     status, output = outcome(start("import no_such_module\n"))
     assert status != 0, output

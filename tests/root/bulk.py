@@ -31,6 +31,7 @@ def save_and_restore(case, *options):
 
 @pytest.mark.parametrize("kind, in_bulk", [("shared", SIZE), ("memfd", SIZE), ("mapped_privately", 0),
                                            ("executable", 0)])
+@pytest.mark.long(but=["shared-*"])
 def test_shared_memory_is_stored_once(kind, in_bulk):
     with Case(WORKLOAD, kind) as case:
         manifest = save_and_restore(case)
@@ -48,6 +49,7 @@ def test_guard_pages_and_locks_stay(kind):
 @pytest.mark.parametrize("kind, method, least, most", [
     ("private", "none", 0, 0), ("private", "lz4", SIZE // 2, SIZE), ("private", "zstd", SIZE // 2, SIZE),
     ("shared", "zstd", SIZE // 2, SIZE), ("private", "auto", 0, SIZE)])
+@pytest.mark.long(but=["private-lz4-*", "shared-zstd-*", "private-auto-*"])
 def test_compression(kind, method, least, most):
     with Case(WORKLOAD, kind) as case:
         manifest = save_and_restore(case, "--compress", method)

@@ -15,6 +15,7 @@ pytestmark = needs_root
 
 @pytest.mark.parametrize("kinds", [
     "watched_sockets", "watched_events", "pipes,temporary_files,directories,datagrams"])
+@pytest.mark.long(but=["watched_sockets"])
 def test_not_refused(kinds):
     with Case(WORKLOAD, kinds) as case:
         case.start()
@@ -25,6 +26,7 @@ def test_not_refused(kinds):
 @pytest.mark.parametrize("kinds, rounds", [
     ("terminals", 12), ("ending_threads", 8), ("removed_directory", 6),
     ("watched_sockets,unix_connections,temporary_files,shared_memory,watches,threads", 4)])
+@pytest.mark.long(but=["watched_sockets,*"])
 def test_restored(kinds, rounds):
     with Case(WORKLOAD, kinds) as case:
         case.start()

@@ -60,12 +60,12 @@ class Track:
                 self.setup.remove()
         self.setup = self.source = None
 
-    def chosen(self):
+    def chosen(self, names):
         return [(name, function) for name, function in self.cases()
-                if not self.settings.only or re.search(self.settings.only, name)]
+                if name in names and re.search(self.settings.only or "", name)]
 
-    def run(self, report):
-        for name, function in self.chosen():
+    def run(self, report, names):
+        for name, function in self.chosen(names):
             if not report.run(name, self.run_case, function):
                 self.abandon()
         self.abandon()

@@ -34,7 +34,18 @@ from faults_driver import DriverTrack, HungDriverTrack  # noqa: E402
 from faults_killed import KilledTrack  # noqa: E402
 from faults_points import CaptureTrack, OrderTrack, RestoreTrack, RunTrack  # noqa: E402
 from faults_store import DamageTrack, DiskFullTrack  # noqa: E402
-from harness import Report  # noqa: E402
+from harness import Report, tiers  # noqa: E402
+
+# What `make test` runs: each step of a capture and of a restore fails, and a sample of the rest.
+SAMPLE = [
+    "cuda: checkpoint [!-]* fail", "cuda: checkpoint --leave-running capture-continued fail",
+    "cuda: checkpoint --leave-running capture-resumed fail", "cuda: delete * fail", "cuda: restore * fail",
+    "tree: checkpoint capture-frozen kill", "tree: checkpoint image-rename kill",
+    "by pid: checkpoint capture-committed kill", "bulk: checkpoint capture-memory fail",
+    "tree: restore restore-restored kill", "orders: checkpoint SIGTERM", "run *",
+    "driver: checkpoint fail checkpoint 2", "driver: way back, fail restore 2", "driver: restore crash restore",
+    "driver: checkpoint cuda-worker killed in lock", "disk full: bulk 70% *", "damage: *",
+]
 
 TRACKS = {}
 
@@ -101,6 +112,7 @@ def parse_arguments():
     parser.add_argument("--build", type=pathlib.Path, default=build)
     parser.add_argument("--tracks", help="names, separated by commas, of: " + ", ".join(TRACKS))
     parser.add_argument("--only", help="a regular expression for the names of cases")
+    parser.add_argument("--tier", **tiers.OPTION)
     parser.add_argument("--jobs", type=int, default=2, help="tracks at the same time")
     parser.add_argument("--keep", action="store_true", help="leave the files of failures")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
@@ -114,10 +126,11 @@ def parse_arguments():
 
 
 def run_all(settings, tracks):
-    report = Report(sum(len(one.chosen()) for one in tracks))
+    names = tiers.choose([name for one in tracks for name, _ in one.cases()], SAMPLE, settings.tier)
+    report = Report(sum(len(one.chosen(names)) for one in tracks))
     print(f"# --seed {settings.seed}", flush=True)
     with concurrent.futures.ThreadPoolExecutor(settings.jobs) as pool:
-        for done in [pool.submit(one.run, report) for one in tracks]:
+        for done in [pool.submit(one.run, report, names) for one in tracks]:
             done.result()
     return report.failed
 

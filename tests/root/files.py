@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 
+import pytest
 from scripts import Case, table
 
 from harness import equal
@@ -566,6 +567,12 @@ WITH_SHARED_FILES = {socket_owner, written_twice, written_by_mapping, locked, no
 
 @needs_root
 @table(ROWS)
+@pytest.mark.long(but=[
+    "socket_renamed: *", "socket_gone: *", "socket_replaced: *", "socket_relative*", "file_temporary: *",
+    "file_kinds: other_permission*", "file_kinds: written0", "file_kinds: replaced", "file_kinds: resized0",
+    "file_mapped: *", "file_program: *", "file_sizes: same_size*0", "file_models: *", "file_data_sets: *0",
+    "file_read_logs: *", "file_log: written_twice", "file_output: *", "file_data: *0", "file_code: *",
+    "file_session: *", "file_large: *", "file_locked: *", "file_deleted_directory: *", "terminal_closed: *"])
 def test_files(kind, function, arguments):
     with Case(WORKLOAD, kind, "/var/lib" if function in WITH_SHARED_FILES else None) as case:
         function(case, *arguments)

@@ -10,6 +10,7 @@ COUNTS = {"posix-shm": 200, "forked-memory": 20}  # flips by kind of workload; t
 
 
 @pytest.mark.parametrize("kind", COUNTS)
+@pytest.mark.long(but=["forked-memory"])
 def test_flips(folder, kind):
     bitflips.expect_found(folder, COUNTS[kind], [], [program("tests/root/workloads/workload"), kind,
                                                      "--dir", str(folder), "--private-shm"])

@@ -46,6 +46,7 @@ def expect_at_most(workload, most, what):
     ("unchanged", 1, 0), ("changed", 1, 0), ("parent_rewrote", 1, 0), ("parent_unmapped", 1, 0),
     ("read_only", 1, 0), ("split", 1, 0), ("generations", 2, 0), ("sessions", 1, 0), ("sparse", 1, 0),
     ("advised", 1, 0), ("locked", 1, 2), ("locked_in_child", 1, 0), ("large_file", 1, 0)])
+@pytest.mark.long(but=["changed-*", "sessions-*"])
 def test_shared_pages(kind, sets, copied):
     with Case(WORKLOAD, kind) as case:
         workload = case.start()
@@ -76,6 +77,7 @@ def test_own_pages_are_not_needed_twice():
         workload.expect(1)
 
 
+@pytest.mark.long
 def test_merged_pages():
     run, most = pathlib.Path("/sys/kernel/mm/ksm/run"), SIZE // 2 + MIB
     if not os.access(run, os.W_OK) or not os.path.exists("/proc/self/ksm_merging_pages"):

@@ -94,6 +94,7 @@ def test_long_lines(places):
 @pytest.mark.parametrize("place, kind, mode", [
     pytest.param(place, kind, mode, id=f"{place}: {kind}: {mode}")
     for place, kinds in PLACES.items() for kind in kinds for mode in ("run", "by pid")])
+@pytest.mark.long(but=["*: files: *"])
 def test_mounts(places, place, kind, mode):
     with tempfile.TemporaryDirectory(prefix="p.", dir=places[place]) as directory:
         os.chmod(directory, 0o755)

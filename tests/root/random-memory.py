@@ -14,7 +14,7 @@ from harness import contains
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl
 
-FIRST, _, LAST = os.environ.get("RANDOM_MEMORY_SEEDS", "1-12").partition("-")
+FIRST, _, LAST = os.environ.get("RANDOM_MEMORY_SEEDS", "1-2").partition("-")
 # The steps of a checkpoint that such a workload passes before it ends, and those of its restore.
 FAULTS = {"checkpoint": ["capture-check", "capture-stage", "image-begin", "capture-locked", "capture-freeze",
                          "capture-memory", "capture-memory-saved", "capture-frozen", "capture-extra-state",

@@ -166,5 +166,6 @@ CASES = [
 @needs_root
 @pytest.mark.parametrize("function, arguments", [pytest.param(function, arguments, id=name)
                                                  for name, function, *arguments in CASES])
+@pytest.mark.long(but=["links in the place of files*", "manifest.json is a pipe", "no files any more"])
 def test_store(folder, function, arguments):
     function(folder, *arguments)

@@ -61,6 +61,9 @@ def reserve_huge_pages():
 
 
 @pytest.mark.parametrize("kind, mode", parameters(pairs_of(read_kinds().values())))
+@pytest.mark.long(but=[
+    "*: run", "*: refused", "heap-stack: *", "orphans: again", "fifo: side by side", "tcp-loopback: rehearsed",
+    "children: by pid", "traced: refused by pid"])
 def test_workload(directory, kind, mode):
     run_case(directory, kind, mode)
 

@@ -33,9 +33,9 @@ def registry():
         yield server
 
 
-@pytest.fixture(params=list(stores.SERVERS))
+@pytest.fixture(params=["minio", pytest.param("seaweedfs", marks=pytest.mark.long), "registry"])
 def server(request):
-    """Repeats a test with each of the three."""
+    """Repeats a test with each of the three. SeaweedFS is a second S3 server, and the costliest."""
     return request.getfixturevalue(request.param)
 
 

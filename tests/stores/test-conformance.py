@@ -4,6 +4,8 @@ import json
 import os
 import subprocess
 
+import pytest
+
 from harness import check, contains, expect, program, stores
 from harness.link import Link
 
@@ -33,6 +35,7 @@ def renewable_keys(folder):
     return {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "AWS_CONFIG_FILE": str(folder / "config")}
 
 
+@pytest.mark.long
 def test_through_faults(server, folder):
     # The server's clock is an hour ahead, too, and it ignores conditions.
     with Link(server, skew=3600) as link:

@@ -190,6 +190,7 @@ def test_another_snapshot_of_the_same_name_stays(folder, destination):
     equal(copy(folder / "first", destination), {"a@1": "present"})
 
 
+@pytest.mark.long(but=["minio"])
 def test_damage_in_a_directory_is_not_copied(folder, destination):
     flip(unpack("format-2/pid.tar.xz", folder) / "pid/versions/1/bulk/0")
     flip(make(folder / "root", "flipped@1") / "data")
@@ -233,6 +234,7 @@ def test_a_group_whose_name_is_taken(folder):
 
 
 @pytest.mark.parametrize("source_kind", ["directory", "minio"])
+@pytest.mark.long(but=["minio"])
 def test_an_upload_continues_after_a_kill(folder, minio, registry, source_kind):
     make_large(folder / "from")
     reference = minio.store()
@@ -255,6 +257,7 @@ def count_arrived(root):
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGINT], ids=["kill", "Ctrl-C"])
+@pytest.mark.long(but=["kill"])
 def test_a_download_continues(folder, minio, number):
     make_large(folder / "from")
     with Link(minio) as link:
@@ -283,6 +286,7 @@ def interrupt_local_copy(folder):
     return next(folder.glob("to/large/versions/.staging-*/large/versions/1/data"))
 
 
+@pytest.mark.long
 def test_a_local_copy_continues(folder):
     original = make_large(folder / "from")
     interrupt_local_copy(folder)
@@ -292,6 +296,7 @@ def test_a_local_copy_continues(folder):
     equal(contents(folder / "to"), expected)
 
 
+@pytest.mark.long
 def test_a_damaged_partial_copy_is_begun_again(folder):
     make_large(folder / "from")
     flip(interrupt_local_copy(folder))

@@ -35,6 +35,7 @@ def test_the_life_of_a_snapshot(machine, store):
     equal(code_of(machine.start("restore", "w@2", "--detach")), "snapshot-missing")
 
 
+@pytest.mark.long(but=["minio"])
 def test_gc(machine, store):
     machine.use(store)
     machine.start_workload(megabytes=4)
@@ -49,6 +50,7 @@ def test_gc(machine, store):
     machine.expect_restored()
 
 
+@pytest.mark.long
 def test_a_rehearsal(machine, store):
     machine.use(store)
     workload = machine.start_workload(megabytes=4)
@@ -57,6 +59,7 @@ def test_a_rehearsal(machine, store):
     machine.expect_restored()
 
 
+@pytest.mark.long
 def test_a_group(machine, store):
     machine.use(store)
     sources = [machine.start_workload(f"rank-{rank}", megabytes=4) for rank in range(2)]
@@ -72,6 +75,7 @@ def test_a_group(machine, store):
 
 
 @pytest.mark.parametrize("harm", ["damage", "remove"])
+@pytest.mark.long(but=["minio-damage"])
 def test_a_pack_that_was_harmed_in_the_store(machine, store, harm):
     machine.use(store)
     machine.save()
@@ -81,6 +85,7 @@ def test_a_pack_that_was_harmed_in_the_store(machine, store, harm):
     equal(machine.running(), [])
 
 
+@pytest.mark.long
 def test_stores_below_each_other_are_separate(machine, server):
     outer = machine.use(server.store())
     machine.save(megabytes=4)
@@ -93,6 +98,7 @@ def test_stores_below_each_other_are_separate(machine, server):
     machine.expect_restored()
 
 
+@pytest.mark.long(but=["minio"])
 def test_readers_write_nothing(machine, server, link):
     machine.use(server.store(via=link))
     machine.save(megabytes=4)
@@ -104,6 +110,7 @@ def test_readers_write_nothing(machine, server, link):
 
 
 @pytest.mark.parametrize("name", list(stores.SERVERS))
+@pytest.mark.long(but=["registry"])
 def test_a_private_authority(machine, name):
     with stores.SERVERS[name](tls=True) as server:
         machine.use(server.store())
@@ -116,6 +123,7 @@ def test_a_private_authority(machine, name):
 
 
 @pytest.mark.parametrize("name", ["minio", "registry"])
+@pytest.mark.long
 def test_no_secret_shows(machine, folder, name):
     """Machine looks at all output. This looks at command lines while requests are sent, at files, and at the store."""
     lines = set()

@@ -77,6 +77,7 @@ def expect_nothing_restored(machine, link):
 
 
 @pytest.mark.parametrize("fault", ["reset", "lost-answer", "reset-in-body", "short-body", "server-error", "slow-down"])
+@pytest.mark.long
 def test_each_request_fails_once(machine, store, link, fault):
     link.inject(fault, when=first_attempts())
     machine.save(megabytes=8)
@@ -87,6 +88,7 @@ def test_each_request_fails_once(machine, store, link, fault):
     expect(rule.hits > 3, "faults")
 
 
+@pytest.mark.long
 def test_a_pack_stalls_once(machine, store, link):
     machine.save(megabytes=8)
     pack = store.largest_object()
@@ -95,6 +97,7 @@ def test_a_pack_stalls_once(machine, store, link):
     equal(rule.hits, 1)
 
 
+@pytest.mark.long
 def test_each_object_is_wrong_once(machine, store, link):
     rules = [link.inject("wrong-bytes-up", method="PUT", kind="object", when=first_attempts()),
              link.inject("wrong-bytes-down", method="GET", kind="object",
@@ -104,6 +107,7 @@ def test_each_object_is_wrong_once(machine, store, link):
     expect(all(rule.hits >= 3 for rule in rules), "faults")
 
 
+@pytest.mark.long(but=["minio"])
 def test_many_faults_at_random(machine, store, link):
     for fault in ("reset", "lost-answer", "short-body", "server-error", "slow-down", "no-ranges"):
         link.inject(fault, one_in=25)
@@ -112,6 +116,7 @@ def test_many_faults_at_random(machine, store, link):
 
 
 @pytest.mark.parametrize("fault", ["no-conditions", "no-ranges"])
+@pytest.mark.long
 def test_a_server_that_ignores_a_header(machine, store, link, fault):
     link.inject(fault)
     source = machine.start_workload(megabytes=8)
@@ -124,6 +129,7 @@ def test_a_server_that_ignores_a_header(machine, store, link, fault):
 
 
 @pytest.mark.parametrize("skew", [-7200, 7200])
+@pytest.mark.long
 def test_a_server_with_another_time(machine, server, skew):
     with Link(server, skew=skew) as link:
         machine.use(server.store(via=link))
@@ -134,6 +140,7 @@ def test_a_server_with_another_time(machine, server, skew):
 
 @pytest.mark.parametrize("fault, code", [("reset", "store-unreachable"), ("server-error", "store-server"),
                                          ("slow-down", "store-throttled"), ("expired", "store-denied")])
+@pytest.mark.long(but=["minio-reset-*"])
 def test_packs_always_fail(machine, store, link, fault, code):
     codes = [code, "store-credentials"] if fault == "expired" else [code]  # the registry has no login
     source = machine.start_workload(megabytes=8)
@@ -147,6 +154,7 @@ def test_packs_always_fail(machine, store, link, fault, code):
     expect_nothing_restored(machine, link)
 
 
+@pytest.mark.long
 def test_packs_are_always_wrong(machine, store, link):
     source = machine.start_workload(megabytes=8)
     link.inject("wrong-bytes-up", when=is_pack)
@@ -160,6 +168,7 @@ def test_packs_are_always_wrong(machine, store, link):
 
 
 @pytest.mark.parametrize("fault", ["server-error", "lost-answer", "wrong-bytes-up"])
+@pytest.mark.long(but=["minio-lost-answer"])
 def test_the_last_request_of_a_checkpoint_always_fails(machine, store, link, fault):
     """If it has reached the server, the checkpoint may find that out and succeed."""
     codes = {"server-error": ["store-server"], "lost-answer": ["store-unreachable"],
@@ -177,6 +186,7 @@ def test_the_last_request_of_a_checkpoint_always_fails(machine, store, link, fau
 
 @pytest.mark.parametrize("after", [0, 3 << 20], ids=["at once", "in the middle"])
 @pytest.mark.parametrize("outage", ["cut", "black_hole"])
+@pytest.mark.long
 def test_an_outage(machine, store, link, outage, after):
     codes = ["store-unreachable"] if outage == "cut" else ["store-timeout", "store-unreachable"]
     source = machine.start_workload(megabytes=8)
@@ -189,6 +199,7 @@ def test_an_outage(machine, store, link, outage, after):
     expect_nothing_restored(machine, link)
 
 
+@pytest.mark.long
 def test_an_outage_that_ends(machine, store, link):
     machine.start_workload(megabytes=8)
     for command in (["checkpoint", "w"], ["restore", "w", "--detach"]):
@@ -202,6 +213,7 @@ def test_an_outage_that_ends(machine, store, link):
 
 
 @pytest.mark.parametrize("kind", ["tag", "list"])
+@pytest.mark.long
 def test_wrong_answers_about_names_restore_nothing_wrong(machine, store, link, kind):
     """S3 gives them no checksum, so the restore may fail."""
     machine.save(megabytes=4)
@@ -239,6 +251,7 @@ def kill_at(machine, link, victim, when, *command):
 
 @pytest.mark.parametrize("victim", ["snapshotctl", "stasis-transfer"])
 @pytest.mark.parametrize("when", [is_pack, is_version], ids=["in the upload", "before it publishes"])
+@pytest.mark.long(but=["minio-in the upload-snapshotctl"])
 def test_a_checkpoint_is_killed(machine, store, link, victim, when):
     source = machine.start_workload(megabytes=8)
     kill_at(machine, link, victim, when, "checkpoint", "w")
@@ -250,6 +263,7 @@ def test_a_checkpoint_is_killed(machine, store, link, victim, when):
 
 
 @pytest.mark.parametrize("victim", ["snapshotctl", "stasis-transfer"])
+@pytest.mark.long
 def test_a_restore_is_killed(machine, store, link, victim):
     machine.save(megabytes=8)
     pack = store.largest_object()
@@ -258,6 +272,7 @@ def test_a_restore_is_killed(machine, store, link, victim):
     machine.expect_restored()
 
 
+@pytest.mark.long
 def test_a_source_that_continues_does_not_wait_for_the_network(machine, store, link):
     source = machine.start_workload(megabytes=8)
     rule = link.inject("slow-down", when=is_pack)

@@ -96,6 +96,7 @@ def test_gc_removes_what_a_killed_writer_has_left(machine, store, folder):
     equal(store.objects(), {})
 
 
+@pytest.mark.long
 def test_a_full_disk(machine, store):
     with small_disk(store.folder):
         machine.save("old", megabytes=4)

@@ -80,6 +80,7 @@ def node(request, folder, make):
 
 @pytest.mark.parametrize("node", ["minio", "registry"], indirect=True)
 @pytest.mark.parametrize("outage", OUTAGES)
+@pytest.mark.long(but=["refuses-minio", "503-registry"])
 def test_a_read_goes_on_when_the_store_is_back(node, outage):
     """Also if the store never answers what it got meanwhile. No attempt times out here."""
     OUTAGES[outage](node.link)
@@ -91,6 +92,7 @@ def test_a_read_goes_on_when_the_store_is_back(node, outage):
 
 
 @pytest.mark.parametrize("outage", ["cut", "black_hole"])
+@pytest.mark.long(but=["cut"])
 def test_an_outage_in_the_middle_of_the_packs(node, outage):
     getattr(node.link, outage)(after=SIZE // 2)
     with node.reading() as command:
@@ -101,6 +103,7 @@ def test_an_outage_in_the_middle_of_the_packs(node, outage):
 
 
 @pytest.mark.parametrize("outage", ["refuses", "hangs", "500"])
+@pytest.mark.long(but=["refuses"])
 def test_a_store_that_stays_away_gets_all_of_its_time(node, outage):
     """Any other command gives one that refuses connections 2 s of these 5."""
     OUTAGES[outage](node.link)
@@ -117,6 +120,7 @@ def test_what_waiting_does_not_cure_fails_also_with_a_cache(node):
 
 
 @pytest.mark.parametrize("outage", OUTAGES)
+@pytest.mark.long(but=["hangs"])
 def test_the_cache_does_without_the_store(node, outage):
     digest, _ = node.read()
     OUTAGES[outage](node.link)

@@ -140,6 +140,7 @@ def test_a_tiny_quota(node, monkeypatch):
     equal(node.failure("prefetch", "one"), "cache-incomplete")
 
 
+@pytest.mark.long
 def test_a_read_only_cache(node):
     node.call("prefetch", "one")
     next(node.cache.glob(f"*/{node.largest_pack()}")).unlink()
@@ -176,6 +177,7 @@ def test_wrong_bytes_are_asked_for_again(node):
     equal(rule.hits, 2)
 
 
+@pytest.mark.long
 def test_a_failure_of_the_store_is_no_damage(node, monkeypatch):
     monkeypatch.setenv("STASIS_STORE_TIMEOUT", "1")
     largest = node.largest_pack()
@@ -186,6 +188,7 @@ def test_a_failure_of_the_store_is_no_damage(node, monkeypatch):
 
 
 @pytest.mark.parametrize("waits_for", ["table", "small files", "memory"])
+@pytest.mark.long(but=["memory"])
 def test_the_time_limit_ends_a_wait_for_the_store(node, waits_for):
     layers = node.remote.document("one.v1")["layers"]
     late = {"table": [layers[1]["digest"].removeprefix("sha256:")], "small files": node.packs(),
@@ -199,6 +202,7 @@ def test_the_time_limit_ends_a_wait_for_the_store(node, waits_for):
         ended.set()
 
 
+@pytest.mark.long
 def test_verify_reads_the_store(node):
     def findings():
         return [finding["kind"] for finding in json.loads(node.start("verify", "one").stdout)["findings"]]

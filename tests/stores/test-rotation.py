@@ -193,6 +193,7 @@ def test_a_workload_does_not_inherit_the_variables(user):
 
 
 @pytest.mark.parametrize("kind", ["minio", "registry"])
+@pytest.mark.long(but=["minio"])
 def test_rotation_moves_no_object(user, request, kind):
     server = request.getfixturevalue(kind)
     with Link(server) as link:

@@ -50,6 +50,7 @@ def use_all_verbs(client):
 
 
 @pytest.mark.parametrize("name", ["minio", "seaweedfs"])
+@pytest.mark.long(but=["minio"])
 def test_a_real_server(name, request):
     server = request.getfixturevalue(name)
     store = server.store(ODD_PREFIX)

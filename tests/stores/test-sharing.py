@@ -3,6 +3,8 @@
 import concurrent.futures
 import threading
 
+import pytest
+
 from harness import equal, expect, stores, wait_until
 from harness.link import Link
 from harness.plugin import needs_root
@@ -55,6 +57,7 @@ def test_a_pack_that_is_gone_is_not_shared(machine, make, folder):
     expect(is_sound(machine, "after"), "a sound snapshot")
 
 
+@pytest.mark.long
 def test_a_shared_pack_goes_while_the_writer_waits_for_a_sweep(machine, make, minio):
     """The sweep stands before its first deletion until the writer has sent its table, which names the pack"""
     with Link(minio) as link, concurrent.futures.ThreadPoolExecutor(1) as pool:

@@ -83,6 +83,7 @@ def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, 
     workload.expect(2)
 
 
+@pytest.mark.long
 def test_a_slow_upload_is_no_reason_to_give_up(machine, store):
     # It needs eight seconds, and the source may be frozen for five without any progress.
     workload = machine.start_workload()
@@ -92,6 +93,7 @@ def test_a_slow_upload_is_no_reason_to_give_up(machine, store):
     expect_gone(workload)
 
 
+@pytest.mark.long
 def test_an_upload_that_stands_still_ends_the_freeze(machine, server, link):
     workload = machine.start_workload()
     store = machine.use(server.store(via=link), STASIS_STORE_TIMEOUT=600)

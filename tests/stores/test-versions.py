@@ -182,6 +182,7 @@ def test_a_name_without_a_manifest_is_no_version(machine, make, registry):
     equal(machine.snapshots(), {"w@1": "complete", made: "complete"})
 
 
+@pytest.mark.long
 def test_a_waiting_writer_renews_its_reservation(make, minio):
     # That takes a minute.
     with Link(minio) as link:
