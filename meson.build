@@ -1,5 +1,5 @@
 project('stasis', 'c', version: '0.1.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
-  default_options: ['c_std=c17', 'warning_level=2', 'buildtype=debugoptimized',
+  default_options: ['c_std=c17', 'warning_level=2', 'optimization=2', 'debug=false',
                     'b_pie=true', 'prefix=/usr/local'])
 
 cc = meson.get_compiler('c')
@@ -17,6 +17,10 @@ add_project_arguments(cc.get_supported_arguments(
   '-Wno-missing-field-initializers'), language: 'c')
 if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'g']
   add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
+endif
+# Lines are enough for backtraces, and save a third of the time to compile. -Ddebug=true adds variables.
+if not get_option('debug') and get_option('buildtype') == 'custom'
+  add_project_arguments('-g1', language: 'c')
 endif
 add_project_link_arguments('-Wl,-z,relro,-z,now', '-Wl,--gc-sections', language: 'c')
 

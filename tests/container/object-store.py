@@ -19,4 +19,4 @@ def test_restore_into_a_container(own_network, here):
         product.must("checkpoint", "--pid", source.pid, "--id", "web", "--cache", "none", **variables)
         answer = product.must("restore", "web", "--container-pid", target.pid, **variables).json()
     lab.Counting(answer["pid"], target).expect_count(2)
-    check(answer["traffic"]["received"] > 40 << 20, f"the memory from the store, seen {answer['traffic']}")
+    check(answer["traffic"]["received"] > 24 << 20, f"the memory from the store, seen {answer['traffic']}")

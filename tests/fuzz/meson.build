@@ -45,7 +45,7 @@ fuzzers = []
 foreach target, needs : fuzz_targets
   sources = ['fuzz-' + target + '.c', 'fuzz.c', fuzz_more_sources.get(target, [])]
   test('fuzz-replay-' + target,
-    executable('fuzz-replay-' + target, sources, 'replay.c', dependencies: [basic, needs]),
+    executable('fuzz-replay-' + target, sources, 'replay.c', dependencies: [basic, needs, quick_link]),
     args: meson.current_source_dir() / 'corpus' / target, suite: 'fuzz', timeout: 300)
   if have_libfuzzer
     fuzzers += executable('fuzz-' + target, sources, dependencies: [basic, needs],

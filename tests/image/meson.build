@@ -4,5 +4,5 @@ test('image-bit-flips',
   args: ['1', '1000'], suite: 'image', timeout: 300)
 test('image-disk-full',
   executable('image-disk-full', 'disk-full.c', dependencies: snapshot_fixture),
-  suite: ['image', 'root'], timeout: 120)
+  suite: 'image', timeout: 120)
 executable('image-measure', 'measure.c', dependencies: copy, build_by_default: false)

@@ -9,3 +9,5 @@ slow_snapshot_agent = executable('slow-snapshot-agent', objects: snapshot_agent.
   dependencies: [agent, slow_store], link_args: '-Wl,--copy-dt-needed-entries')
 
 transfer_driver = executable('transfer-driver', 'transfer-driver.c', dependencies: transfer)
+
+suite_programs += [fake_cuda, fake_cuda_550, fake_nvml, slow_snapshot_agent, slow_snapshotctl, transfer_driver]

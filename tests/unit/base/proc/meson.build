@@ -7,7 +7,4 @@ endforeach
 # What preflight finds, printed for tests/root/preflight.py.
 preflight_print = executable('preflight-print', 'preflight-print.c',
   dependencies: [basic, proc, capture])
-test('preflight', python,
-  args: [harness, files('../../../root/preflight.py'), '--criu', get_option('criu_prefix') / 'criu'],
-  depends: preflight_print,
-  suite: 'root', protocol: 'tap', timeout: 900)
+suite_programs += preflight_print
