@@ -12,7 +12,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/bulk/shard-writer.h"
-#include "data/pack/journal.h"
+#include "data/pack/write/journal.h"
 
 enum { EXTENTS_READ = 256 };
 

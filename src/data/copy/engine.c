@@ -6,9 +6,9 @@
 #include <sched.h>
 #include <stdlib.h>
 
-#include "data/copy/parallel.h"
 #include "data/copy/pipeline.h"
 #include "data/copy/state.h"
+#include "data/copy/thread-pool.h"
 
 enum { PENDING_DEFAULT = 4 /* buffers for each thread if requests can be pending */ };
 

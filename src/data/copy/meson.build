@@ -11,7 +11,7 @@ endif
 copy_lib = static_library('copy',
   'collapse.c', 'compression.c', 'contents.c', 'digest.c', 'engine.c', 'file.c', 'floats.c',
   'floats-portable.c', 'hash.c', 'helper.c',
-  'parallel.c', 'pipeline.c', 'sha256.c', 'state.c', 'zeros.c',
+  'pipeline.c', 'sha256.c', 'state.c', 'thread-pool.c', 'zeros.c',
   c_args: copy_arguments,
   include_directories: source_dir,
   link_with: copy_objects,

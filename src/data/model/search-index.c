@@ -10,7 +10,7 @@
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
-#include "data/copy/parallel.h"
+#include "data/copy/thread-pool.h"
 #include "data/format/extents.h"
 
 enum {

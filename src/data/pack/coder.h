@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Turns the bytes of a chunk in its file into those in its pack, and back: names, compresses and
- * encrypts them. A coder belongs to one thread. Private to src/data/pack.
+ * encrypts them. A coder belongs to one thread.
  */
 #pragma once
 

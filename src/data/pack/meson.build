@@ -1,13 +1,11 @@
-# Apart, because all that write shards need it.
-journal_lib = static_library('journal', 'journal.c', include_directories: source_dir, dependencies: format)
+journal_lib = static_library('journal', 'write/journal.c', include_directories: source_dir, dependencies: format)
 journal = declare_dependency(link_with: journal_lib, include_directories: source_dir, dependencies: format)
 
 pack_dependencies = [blob, cache, journal, keys, transfer]
-pack_lib = static_library('pack',
-  'assemble.c', 'coder.c', 'crew.c', 'cutter.c', 'draft.c', 'packer.c',
-  'donors.c', 'input.c', 'inventory.c', 'plan.c', 'shipping.c', 'spool.c', 'stretch.c',
-  'reader.c', 'reader-cache.c', 'reader-parts.c', 'reader-ranges.c',
-  'reader-queue.c', 'reader-requests.c', 'relay.c', 'sender.c',
+pack_lib = static_library('pack', 'coder.c',
+  'read/cache.c', 'read/parts.c', 'read/queue.c', 'read/reader.c', 'read/requests.c',
+  'write/chunker.c', 'write/index.c', 'write/packer.c', 'write/pending-pack.c', 'write/pipeline.c',
+  'write/plan.c', 'write/range-queue.c', 'write/uploader.c',
   include_directories: source_dir, dependencies: pack_dependencies)
 pack = declare_dependency(link_with: pack_lib, include_directories: source_dir,
   dependencies: pack_dependencies)

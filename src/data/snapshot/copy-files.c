@@ -16,7 +16,7 @@
 #include "base/basic/text.h"
 #include "data/blob/blob.h"
 #include "data/copy/helper.h"
-#include "data/copy/parallel.h"
+#include "data/copy/thread-pool.h"
 #include "data/copy/zeros.h"
 #include "data/format/chunks.h"
 #include "data/format/layout.h"

@@ -22,7 +22,7 @@
 #include "data/cache/entry.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
-#include "data/pack/reader.h"
+#include "data/pack/read/reader.h"
 
 enum {
     CHECK_MSEC = 100,

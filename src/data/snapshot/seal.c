@@ -17,7 +17,7 @@
 #include "data/bulk/writer.h"
 #include "data/copy/file.h"
 #include "data/copy/helper.h"
-#include "data/copy/parallel.h"
+#include "data/copy/thread-pool.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
 #include "data/snapshot/seal-ahead.h"

@@ -18,7 +18,7 @@
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
 #include "data/model/refer.h"
-#include "data/pack/packer.h"
+#include "data/pack/write/packer.h"
 #include "data/snapshot/seal-ahead.h"
 #include "data/snapshot/seal.h"
 #include "data/store/ops.h"
@@ -154,10 +154,10 @@ int snapshot_writer_send_ahead(struct snapshot_writer *writer, bool idle,
     return packer ? packer_follow(packer, writer->directory, idle, &writer->journal, error) : 0;
 }
 
-void snapshot_writer_hurry(struct snapshot_writer *writer)
+void snapshot_writer_raise_priority(struct snapshot_writer *writer)
 {
     if (writer->journal)
-        packer_hurry(writer->upload->packer);
+        packer_raise_priority(writer->upload->packer);
 }
 
 int snapshot_writer_refer(struct snapshot_writer *writer, const struct model_set *models,

@@ -61,12 +61,12 @@ int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struc
 /*
  * For an object store, begins to send bulk data while it is written; else does nothing. Must come
  * before snapshot_writer_begin_bulk(). With `idle`, that takes only processors that nothing else
- * wants, until snapshot_writer_hurry(). `progress` is copied, and gets what is left to send when
- * the snapshot is published.
+ * wants, until snapshot_writer_raise_priority(). `progress` is copied, and gets what is left to
+ * send when the snapshot is published.
  */
 int snapshot_writer_send_ahead(struct snapshot_writer *writer, bool idle,
                                const struct progress *progress, struct error *error);
-void snapshot_writer_hurry(struct snapshot_writer *writer);
+void snapshot_writer_raise_priority(struct snapshot_writer *writer);
 
 /*
  * Replaces the pages of bulk data that the files of `models` have with references to them

@@ -2,7 +2,7 @@
 /* The object store: chooses the snapshots whose chunks a new one may share. */
 #include <stdlib.h>
 
-#include "data/pack/donors.h"
+#include "data/pack/write/packer.h"
 #include "data/store/object-keys.h"
 
 enum {
@@ -64,8 +64,8 @@ static size_t choose_candidates(const struct store_page *page, const char *id,
     return count < TAGS_READ ? count : TAGS_READ;
 }
 
-int object_find_donors(struct object_store *store, const char *id, const struct data_key *key,
-                       struct donor_list *list, struct error *error)
+int object_find_parents(struct object_store *store, const char *id, const struct data_key *key,
+                        struct parent_list *list, struct error *error)
 {
     CLEANUP(store_page_done) struct store_page page = STORE_PAGE_INIT;
     CLEANUP(tag_list_done) struct tag_list tags = TAG_LIST_INIT;
@@ -94,9 +94,9 @@ int object_find_donors(struct object_store *store, const char *id, const struct 
     for (size_t i = 0; i < tags.count; i++)
         candidates[i].tag = &tags.tags[i];
     qsort(candidates, tags.count, sizeof *candidates, compare_promise);
-    for (size_t i = 0; i < tags.count && list->count < DONORS_MAXIMUM; i++) {
+    for (size_t i = 0; i < tags.count && list->count < PARENTS_MAXIMUM; i++) {
         if (tag_is_shareable(store, candidates[i].tag, key))
-            list->donors[list->count++] = artifact_objects(&candidates[i].tag->artifact);
+            list->parents[list->count++] = artifact_objects(&candidates[i].tag->artifact);
     }
     return 0;
 }

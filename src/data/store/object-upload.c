@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/basic/fault.h"
-#include "data/pack/packer.h"
+#include "data/pack/write/packer.h"
 #include "data/store/object-kept.h"
 #include "data/store/object-keys.h"
 #include "data/store/object-reservation.h"
@@ -36,12 +36,12 @@ struct object_upload {
     bool undecided;     /* the request that publishes may still arrive */
 };
 
-static int find_upload_donors(void *context, struct donor_list *list, struct error *error)
+static int find_upload_parents(void *context, struct parent_list *list, struct error *error)
 {
     const struct object_upload *upload = context;
 
-    return object_find_donors(upload->reservation.store, upload->reservation.id, upload->upload.key,
-                              list, error);
+    return object_find_parents(upload->reservation.store, upload->reservation.id,
+                               upload->upload.key, list, error);
 }
 
 /* `original` may be NULL. */
@@ -76,7 +76,7 @@ int object_begin_relay(struct store *base, const struct artifact *original, cons
     packer_set_scratch(upload->upload.packer, base->scratch);
     /* The reservation keeps sweeps from the packs of other snapshots, too. */
     if (!base->shares_nothing)
-        packer_set_donors(upload->upload.packer, find_upload_donors, upload);
+        packer_set_parent_search(upload->upload.packer, find_upload_parents, upload);
     *ret_upload = &upload->upload;
     return 0;
 }

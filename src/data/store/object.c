@@ -8,7 +8,7 @@
 
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
-#include "data/pack/reader.h"
+#include "data/pack/read/reader.h"
 #include "data/store/object-cached.h"
 #include "data/store/object-keys.h"
 #include "data/store/outline.h"

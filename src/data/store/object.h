@@ -185,13 +185,13 @@ bool preloaded_as_missing(const struct object_store *store, const struct object 
 
 /* --- sharing (object-share.c) --- */
 
-struct donor_list;
+struct parent_list;
 
 /* Finds the snapshots whose chunks a new version of `id` may share: the newest versions of that id,
  * and then the newest snapshots of others. `key` is its data key, or NULL. Ignores
  * interruptions. */
-int object_find_donors(struct object_store *store, const char *id, const struct data_key *key,
-                       struct donor_list *list, struct error *error);
+int object_find_parents(struct object_store *store, const char *id, const struct data_key *key,
+                        struct parent_list *list, struct error *error);
 
 /* --- new keys for a version (object-rewrap.c) --- */
 

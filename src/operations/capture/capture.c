@@ -260,7 +260,7 @@ static int return_device_memory(struct capture *capture, int resume_result,
     }
     capture->frozen_seconds = clock_seconds_since(capture->frozen_at);
     leaf_done(&capture->watchdog);
-    snapshot_writer_hurry(capture->snapshot.writer);
+    snapshot_writer_raise_priority(capture->snapshot.writer);
     if (resume_result < 0 || r == 0)
         return resume_result;
     error_move(resume_error, &own);

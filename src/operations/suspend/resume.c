@@ -9,7 +9,7 @@
 #include "base/basic/text.h"
 #include "data/bulk/writer.h"
 #include "data/copy/helper.h"
-#include "data/copy/parallel.h"
+#include "data/copy/thread-pool.h"
 #include "host/gpu/memory/direct.h"
 #include "host/gpu/memory/load.h"
 #include "host/gpu/memory/paths.h"

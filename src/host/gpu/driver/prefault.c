@@ -14,7 +14,7 @@
 #include "base/proc/process.h"
 #include "data/copy/collapse.h"
 #include "data/copy/engine.h"
-#include "data/copy/parallel.h"
+#include "data/copy/thread-pool.h"
 
 enum {
     RANGE_MINIMUM = 128 << 20, /* more than a thread's stack, or an arena of malloc(3) */

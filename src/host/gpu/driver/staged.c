@@ -7,7 +7,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "base/proc/thread-id.h"
-#include "data/copy/parallel.h"
+#include "data/copy/thread-pool.h"
 #include "host/gpu/driver/device-path.h"
 #include "host/gpu/driver/gpu-memory.h"
 #include "host/gpu/driver/huge-pages.h"

@@ -5,7 +5,7 @@
 #include "data/bulk/load.h"
 #include "data/format/chunks.h"
 #include "data/keys/cipher.h"
-#include "data/pack/reader.h"
+#include "data/pack/read/reader.h"
 #include "fake-transfer.h"
 
 #define PACKED_MANIFEST "{\"a manifest\": true}\n"

@@ -1,4 +1,4 @@
-test('pack-cutter', executable('test-pack-cutter', 'test-cutter.c', dependencies: [cmocka, pack]),
+test('pack-packing', executable('test-pack-packing', 'test-packing.c', dependencies: [cmocka, pack]),
   suite: 'unit', timeout: 120)
 test('pack-coder', executable('test-pack-coder', 'test-coder.c', dependencies: [cmocka, pack]),
   suite: 'unit', timeout: 120)

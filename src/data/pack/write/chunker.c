@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/pack/write/chunker.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/basic/array.h"
+#include "base/basic/file.h"
+#include "data/copy/zeros.h"
+
+enum {
+    /* Allocators align to at least this, so other positions need not be tried. */
+    WORD_BYTES = 8,
+    CONTEXT_BYTES = 2 * WORD_BYTES, /* the bytes before a position that decide about it */
+    READ_BYTES = 256 << 10,         /* stays in the cache of the processor */
+};
+
+/* Changing these rules keeps snapshots readable, but new ones share nothing with them. */
+static const struct chunker_rules {
+    uint32_t minimum, maximum; /* of a chunk */
+    unsigned rarity;           /* one position in 2 to this power is a candidate for a cut */
+    uint32_t zeros;            /* the shortest run that gets a chunk of its own */
+    uint32_t overlap;
+} rules_by_size[] = {
+    [CHUNK_SIZE_SMALL] = {8 << 10, 256 << 10, 12, 32 << 10, 512 << 10},
+    [CHUNK_SIZE_LARGE] = {128 << 10, CHUNK_BYTES_MAXIMUM, 16, 512 << 10, INPUT_RANGE_OVERLAP_BYTES},
+    [CHUNK_SIZE_FIXED] = {CHUNK_BYTES_MAXIMUM, CHUNK_BYTES_MAXIMUM, 16, CHUNK_BYTES_MAXIMUM, 0},
+};
+
+/* Has a window of the file in memory. After a failure it goes on with zeros. */
+struct scanner {
+    struct input_range *range;
+    const struct chunker_rules *rules;
+    int fd, result;
+    struct error *error;
+    char *data;
+    uint64_t first, end; /* of the window */
+    uint64_t kept;       /* the bytes from here on are still needed */
+    uint64_t limit;      /* of reading */
+};
+
+/* Returns the memory of `position`, with the bytes from `kept` to `end` around it. */
+static const char *view_window(struct scanner *scanner, uint64_t position, uint64_t end)
+{
+    const uint64_t kept = scanner->kept;
+
+    if (kept < scanner->first || kept > scanner->end)
+        scanner->first = scanner->end = kept;
+    if (end > scanner->end) {
+        const size_t old = scanner->end - kept;
+        const size_t added =
+            MIN(MAX(end, scanner->end + READ_BYTES), scanner->limit) - scanner->end;
+
+        memmove(scanner->data, scanner->data + (kept - scanner->first), old);
+        if (scanner->result == 0)
+            scanner->result =
+                pack_input_read(scanner->range->input, scanner->fd, scanner->data + old, added,
+                                scanner->end, scanner->error);
+        if (scanner->result < 0)
+            memset(scanner->data + old, 0, added);
+        scanner->first = kept;
+        scanner->end += added;
+    }
+    return scanner->data + (position - scanner->first);
+}
+
+static uint64_t load_word(const char *bytes)
+{
+    uint64_t word;
+
+    memcpy(&word, bytes, sizeof word);
+    return le64toh(word);
+}
+
+/* Returns the first candidate in a range, or its end. Zeros have none. */
+static uint64_t find_candidate(struct scanner *scanner, uint64_t from, uint64_t to)
+{
+    const uint64_t threshold = ~(UINT64_MAX >> scanner->rules->rarity);
+    const char *bytes = view_window(scanner, from, to);
+
+#pragma GCC unroll 8
+    for (size_t i = 0; i < to - from; i += WORD_BYTES) {
+        const uint64_t mixed =
+            load_word(bytes + i - WORD_BYTES) + 9 * load_word(bytes + i - CONTEXT_BYTES);
+
+        if (mixed * 0x9e3779b97f4a7c15U >= threshold)
+            return from + i;
+    }
+    return to;
+}
+
+/* A candidate with no other one shortly before it is a cut wherever the cutting has begun. Returns
+ * the first from `bound` on, or `bound` if none is near. */
+static uint64_t find_common_cut(struct scanner *scanner, uint64_t bound)
+{
+    const uint64_t minimum = scanner->rules->minimum, end = bound + scanner->rules->overlap;
+    uint64_t earliest = bound;
+
+    for (uint64_t position = bound - minimum; earliest < end && position < end;) {
+        const uint64_t next = MIN(position + CHUNK_ALIGNMENT, end);
+
+        scanner->kept = position - CONTEXT_BYTES;
+        position = find_candidate(scanner, position, next);
+        if (position == next)
+            continue;
+        if (position >= earliest)
+            return position;
+        position += WORD_BYTES;
+        earliest = position + minimum;
+    }
+    return bound;
+}
+
+/* Returns where the zero pages at `from` end, at most at `to`. */
+static uint64_t pass_zero_pages(struct scanner *scanner, uint64_t from, uint64_t to)
+{
+    while (from < to && from % CHUNK_ALIGNMENT == 0) {
+        const uint64_t next = MIN(from + CHUNK_ALIGNMENT, to);
+
+        if (!copy_is_zero(view_window(scanner, from, next), next - from))
+            break;
+        from = next;
+    }
+    return from;
+}
+
+static uint64_t pass_hole(const struct scanner *scanner, uint64_t from, uint64_t to)
+{
+    off_t data = lseek(scanner->fd, (off_t)from, SEEK_DATA);
+    struct stat st;
+
+    if (data < 0)
+        data = errno == ENXIO && fstat(scanner->fd, &st) == 0 ? st.st_size : 0;
+    return MAX(from, MIN((uint64_t)data / CHUNK_ALIGNMENT * CHUNK_ALIGNMENT, to));
+}
+
+/* The same as pass_zero_pages(), for any length. Asking for holes locks the file against its
+ * writer, so only many zeros are a reason to. */
+static uint64_t pass_zero_run(struct scanner *scanner, uint64_t from, uint64_t to)
+{
+    for (;;) {
+        const uint64_t next = MIN(from + READ_BYTES, to);
+
+        scanner->kept = from;
+        from = pass_zero_pages(scanner, from, next);
+        if (from < next || from == to)
+            return from;
+        from = pass_hole(scanner, from, to);
+    }
+}
+
+/* Returns the end of the data at `start`, which is `start` itself at a run of zeros. */
+static uint64_t find_chunk_end(struct scanner *scanner, uint64_t start, uint64_t end)
+{
+    const struct chunker_rules *rules = scanner->rules;
+    const uint64_t limit = MIN(start + rules->maximum, end), earliest = start + rules->minimum;
+
+    scanner->kept = start;
+    for (uint64_t position = start, next; position < limit; position = next) {
+        next = pass_zero_pages(scanner, position, MIN(position + rules->zeros, end));
+        if (next - position == rules->zeros)
+            return position;
+        if (next > position)
+            continue;
+        next = MIN((position / CHUNK_ALIGNMENT + 1) * CHUNK_ALIGNMENT, limit);
+        position = next > earliest ? find_candidate(scanner, MAX(position, earliest), next) : next;
+        if (position < next)
+            return position;
+    }
+    return limit;
+}
+
+static int add_range_chunk(struct input_range *range, const struct chunk *chunk)
+{
+    if (ARRAY_GROW(range->chunks, range->count) < 0)
+        return -ENOMEM;
+    range->chunks[range->count++] = *chunk;
+    return 0;
+}
+
+static int add_zero_chunks(struct input_range *range, uint64_t start, uint64_t end)
+{
+    int r = 0;
+
+    for (; r == 0 && start < end; start += CHUNK_BYTES_MAXIMUM) {
+        const struct chunk chunk = {.start = start,
+                                    .length = (uint32_t)MIN(end - start, CHUNK_BYTES_MAXIMUM),
+                                    .form = CHUNK_ZERO};
+
+        r = add_range_chunk(range, &chunk);
+    }
+    return r;
+}
+
+static int cut_between(struct scanner *scanner, struct chunk_coder *coder, uint64_t start,
+                       uint64_t end)
+{
+    int r = 0;
+
+    for (uint64_t next; r == 0 && scanner->result == 0 && start < end; start = next) {
+        struct chunk chunk = {.start = start, .form = CHUNK_PLAIN};
+
+        next = find_chunk_end(scanner, start, end);
+        if (next == start) {
+            next = pass_zero_run(scanner, start, end);
+            r = add_zero_chunks(scanner->range, start, next);
+            continue;
+        }
+        chunk.length = (uint32_t)(next - start);
+        chunk.digest = chunk_coder_digest(coder, view_window(scanner, start, next), chunk.length);
+        r = add_range_chunk(scanner->range, &chunk);
+    }
+    return r;
+}
+
+int chunker_cut_range(struct input_range *range, int directory, struct chunk_coder *coder,
+                      struct error *error)
+{
+    const struct chunker_rules *rules = &rules_by_size[range->chunk_size];
+    CLEANUP(close_fd) int fd = pack_input_open(range->input, directory, error);
+    CLEANUP(free_ptr) char *window = malloc((size_t)rules->maximum + rules->zeros + READ_BYTES);
+    struct scanner scanner = {.range = range,
+                              .rules = rules,
+                              .fd = fd,
+                              .error = error,
+                              .data = window,
+                              .limit = range->to + (range->exact_to ? 0 : rules->overlap)};
+    int r = -ENOMEM;
+
+    free(STEAL_PTR(range->chunks));
+    range->count = 0;
+    if (fd < 0)
+        return fd;
+    if (window) {
+        const uint64_t end = range->exact_to ? range->to : find_common_cut(&scanner, range->to);
+        const uint64_t start =
+            range->exact_from ? range->from : find_common_cut(&scanner, range->from);
+
+        r = cut_between(&scanner, coder, start, end);
+    }
+    if (scanner.result < 0)
+        return scanner.result;
+    return r < 0 ? error_set(error, "out-of-memory", ENOMEM, "No memory to cut a file") : 0;
+}
+
+int pack_input_open(const struct pack_input *input, int directory, struct error *error)
+{
+    int fd = file_open_beneath(directory, input->path, O_RDONLY | O_NOCTTY | O_NONBLOCK, 0);
+
+    return fd < 0 ? error_set(error, "snapshot-read", fd, "Can't open '%s'", input->path) : fd;
+}
+
+int pack_input_read(const struct pack_input *input, int fd, void *data, size_t length,
+                    uint64_t offset, struct error *error)
+{
+    int r = file_read_at(fd, data, length, offset);
+
+    if (r == -ENODATA)
+        return error_set(error, "snapshot-read", ENODATA, "'%s' has become shorter", input->path);
+    return r < 0 ? error_set(error, "snapshot-read", r, "Can't read '%s'", input->path) : 0;
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A pack that is being written. At first it is only a list of ranges of local files. It stays that
+ * as long as its chunks are stored unchanged; the rest goes to a file of the spool.
+ *
+ * Codes: "snapshot-read", "snapshot-write", "disk-full", "out-of-memory", "system".
+ */
+#pragma once
+
+#include "data/pack/coder.h"
+#include "data/pack/write/chunker.h"
+#include "data/remote/transfer.h"
+
+struct pending_chunk {
+    const struct pack_input *input;
+    uint32_t position;  /* in the index */
+    struct chunk chunk; /* only `start`, `length`, `pack` and `digest`, until it is encoded */
+};
+
+/* Zero at first. */
+struct pending_pack {
+    uint32_t pack;                /* its position in the index */
+    struct pending_chunk *chunks; /* not zero; those of one file follow each other */
+    size_t count;
+    uint64_t covered; /* bytes of files */
+    uint64_t bound;   /* the pack will not be longer, apart from its salt */
+
+    /* Once it is encoded: ranges of the file of the first chunk, and then the spooled bytes. */
+    struct object object;
+    struct transfer_segment *ranges; /* `fd` is 0, or -1 for zeros */
+    size_t range_count;
+    uint64_t spooled;
+};
+
+/* Whether the pack stays within `bytes` with another chunk. The first always fits. */
+bool pending_pack_has_room(const struct pending_pack *pending, uint32_t length, uint64_t bytes);
+
+/* Returns 0 or -ENOMEM. */
+int pending_pack_add(struct pending_pack *pending, const struct pending_chunk *chunk);
+
+struct pack_encoding {
+    int directory; /* of the inputs */
+    const struct data_key *key;
+    enum compression compression;
+    bool salted; /* random bytes at its end make the pack differ from all others */
+};
+
+/* Completes the chunks and the object. `spool` is an empty file. */
+int pending_pack_encode(struct pending_pack *pending, const struct pack_encoding *encoding,
+                        int spool, struct error *error);
+
+void pending_pack_done(struct pending_pack *pending);
+
+/* The bytes of an object, in the form of a request. */
+struct upload_body {
+    int fd; /* owned */
+    struct transfer_segment *segments;
+    size_t count;
+};
+
+#define UPLOAD_BODY_INIT ((struct upload_body){.fd = -1})
+
+/* For an encoded pack. `spool` stays the caller's, and may be -1 if nothing was spooled. */
+int pending_pack_open(const struct pending_pack *pending, int directory, int spool,
+                      struct upload_body *ret_body, struct error *error);
+
+/* Makes a body of bytes in memory. */
+int upload_body_from(const void *data, size_t length, struct upload_body *ret_body,
+                     struct error *error);
+
+void upload_body_done(struct upload_body *body);

@@ -1,0 +1,370 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "data/pack/write/pipeline.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+
+#include "base/basic/error-packet.h"
+#include "base/basic/file.h"
+#include "base/basic/ipc.h"
+#include "base/basic/text.h"
+#include "data/copy/engine.h"
+#include "data/copy/thread-pool.h"
+#include "data/pack/write/range-queue.h"
+#include "data/pack/write/uploader.h"
+
+enum {
+    /* The process waits for threads, a journal, a channel and its owner, by looking at them. */
+    LOOK_MSEC = 4,
+    RANGES_PER_THREAD = 3,
+    OPENING_BYTES = 64 << 10, /* opening a file takes about as long as cutting these */
+};
+
+enum pipeline_phase {
+    PHASE_WAITING, /* until the snapshot is worth the tables of its parents, or complete */
+    PHASE_CHUNKING,
+    PHASE_CONFIRMING, /* that the store has the shared packs */
+    PHASE_ENCODING,
+    PHASE_UPLOADING, /* the table is on its way */
+};
+
+struct chunk_job {
+    struct pool_job job; /* has to be first */
+    struct input_range range;
+    uint64_t cost;
+    struct chunk_job *later;
+    bool finished;
+    int result;
+    struct error error;
+};
+
+struct pipeline {
+    const struct pipeline_setup *setup;
+    int socket;
+    enum pipeline_phase phase;
+    struct parent_list parents;
+    struct range_queue *queue;
+    size_t journal_position;
+    unsigned threads;
+
+    struct thread_pool *chunkers;
+    struct chunk_job *oldest, *newest; /* those that the plan has not got yet, in their order */
+    uint64_t cost;                     /* of these */
+    struct pack_plan plan;
+    struct uploader *uploader;
+
+    struct manifest *manifest; /* NULL before PIPELINE_FINISH */
+    struct object manifest_object, table_object;
+    struct pack_layout layout;
+};
+
+static void run_chunk_job(void *context, struct pool_job *base)
+{
+    const struct pipeline_setup *setup = context;
+    struct chunk_job *job = (struct chunk_job *)base;
+    CLEANUP(free_chunk_coder) struct chunk_coder *coder = chunk_coder_new(setup->key);
+
+    job->result = chunker_cut_range(&job->range, setup->directory, coder, &job->error);
+}
+
+/* Reads a whole file of a known length. The caller frees `*data`, also after an error. */
+static int read_known_file(int fd, uint64_t length, char **data)
+{
+    *data = malloc(length + 1);
+    return *data ? file_read_at(fd, *data, length, 0) : -ENOMEM;
+}
+
+static int queue_remaining_files(struct pipeline *pipeline, struct error *error)
+{
+    const struct manifest *manifest = pipeline->manifest;
+    const struct manifest_file *file = manifest->bulk_index;
+    uint64_t sizes[MANIFEST_SHARDS_MAXIMUM];
+    struct extent_index index = {.shards = {.sizes = sizes,
+                                            .count = manifest->shard_count,
+                                            .model_sizes = manifest->model_sizes,
+                                            .model_count = manifest->model_count}};
+    CLEANUP(free_ptr) char *records = NULL;
+    CLEANUP(close_fd) int fd = -1;
+    int r;
+
+    if (!file)
+        return range_queue_complete(pipeline->queue, manifest, &index, error);
+    for (size_t i = 0; i < manifest->shard_count; i++)
+        sizes[i] = manifest->shards[i]->bytes;
+    fd = file_open_beneath(pipeline->setup->directory, file->path, O_RDONLY | O_NONBLOCK, 0);
+    r = fd < 0 ? fd : read_known_file(fd, file->bytes, &records);
+    if (r < 0)
+        return error_set(error, "snapshot-read", r, "Can't read '%s'", file->path);
+    r = extent_index_parse(records, file->bytes, &index, error);
+    return r < 0 ? r : range_queue_complete(pipeline->queue, manifest, &index, error);
+}
+
+static int accept_manifest(struct pipeline *pipeline, int fd, struct error *error)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+    struct stat st;
+    int r = fstat(fd, &st) < 0 ? -errno : read_known_file(fd, (uint64_t)st.st_size, &text);
+
+    if (r < 0)
+        return error_set(error, "system", r, "Can't read the manifest");
+    r = manifest_parse(text, (size_t)st.st_size, &pipeline->manifest, error);
+    if (r == 0)
+        r = queue_remaining_files(pipeline, error);
+    return r < 0 ? r
+                 : uploader_put_layer(pipeline->uploader, LAYER_MANIFEST, text, (size_t)st.st_size,
+                                      &pipeline->manifest_object, error);
+}
+
+static int follow_journal(struct pipeline *pipeline, struct error *error)
+{
+    const struct journal *journal = pipeline->manifest ? NULL : pipeline->setup->journal;
+    const struct stored_extent *extent;
+    int r = 0;
+
+    while (r == 0 && journal && (extent = journal_at(journal, pipeline->journal_position))) {
+        pipeline->journal_position++;
+        r = range_queue_follow(pipeline->queue, extent, error);
+    }
+    return r;
+}
+
+static int receive_command(struct pipeline *pipeline, int timeout_msec, struct error *error)
+{
+    CLEANUP(close_fd) int fd = -1;
+    char command = 0;
+    ssize_t n = ipc_receive(pipeline->socket, &command, sizeof command, &fd, 1, timeout_msec);
+    int r;
+
+    if (n == -EAGAIN)
+        return 0;
+    if (n <= 0)
+        return error_set(error, "system", ECANCELED, "The upload was given up");
+    thread_pool_raise_priority(pipeline->chunkers);
+    uploader_raise_priority(pipeline->uploader);
+    if (command != PIPELINE_FINISH)
+        return 0;
+    /* Only the whole journal shows whether a shard was written twice. */
+    r = follow_journal(pipeline, error);
+    return r < 0 ? r : accept_manifest(pipeline, fd, error);
+}
+
+static void remove_oldest_job(struct pipeline *pipeline)
+{
+    struct chunk_job *job = pipeline->oldest;
+
+    pipeline->oldest = job->later;
+    pipeline->cost -= job->cost;
+    free(job->range.chunks);
+    error_done(&job->error);
+    free(job);
+}
+
+/* The plan gets the ranges in their order, so it does not depend on which thread is faster. */
+static int plan_chunked_ranges(struct pipeline *pipeline, struct error *error)
+{
+    for (struct pool_job *job; (job = thread_pool_take(pipeline->chunkers));)
+        ((struct chunk_job *)job)->finished = true;
+    while (pipeline->oldest && pipeline->oldest->finished) {
+        struct chunk_job *job = pipeline->oldest;
+        const uint64_t unpacked = pipeline->plan.unpacked;
+        int r = job->result < 0 ? job->result : plan_add(&pipeline->plan, &job->range, &job->error);
+
+        if (r < 0) {
+            error_move(error, &job->error);
+            return r;
+        }
+        atomic_fetch_add(pipeline->setup->skipped, pipeline->plan.unpacked - unpacked);
+        job->finished = r == 0;
+        if (job->finished)
+            remove_oldest_job(pipeline);
+        else
+            thread_pool_add(pipeline->chunkers, &job->job);
+    }
+    return 0;
+}
+
+/* Chunking waits for the encoders, which read the same bytes again: these should still be in the
+ * page cache then. The size of a pack also depends on how much is known to be left. */
+static void start_chunking(struct pipeline *pipeline)
+{
+    const uint64_t most = (uint64_t)pipeline->threads * RANGES_PER_THREAD * INPUT_RANGE_BYTES;
+    struct input_range range;
+
+    while (pipeline->cost < most && !plan_next_pack(&pipeline->plan) &&
+           range_queue_next(pipeline->queue, &range)) {
+        struct chunk_job *job = allocate(sizeof *job);
+
+        job->range = range;
+        job->range.chunk_size = plan_chunk_size(&pipeline->plan);
+        job->cost = range.to - range.from + OPENING_BYTES;
+        pipeline->cost += job->cost;
+        *(pipeline->oldest ? &pipeline->newest->later : &pipeline->oldest) = job;
+        pipeline->newest = job;
+        thread_pool_add(pipeline->chunkers, &job->job);
+    }
+}
+
+/* Each of the next functions returns 1 when its phase is over. */
+
+static int load_parents(struct pipeline *pipeline, struct error *error)
+{
+    const uint64_t known = range_queue_bytes(pipeline->queue);
+    int r;
+
+    if (!pipeline->manifest && known < parents_break_even_bytes(&pipeline->parents))
+        return 0;
+    parents_limit(&pipeline->parents, known);
+    r = parents_load(&pipeline->parents, pipeline->setup->transfer, pipeline->setup->key,
+                     &pipeline->plan.index, error);
+    return r < 0 ? r : 1;
+}
+
+static int chunk_and_plan(struct pipeline *pipeline, struct error *error)
+{
+    int r = plan_chunked_ranges(pipeline, error);
+
+    if (r == 0)
+        r = uploader_advance(pipeline->uploader, error);
+    if (r < 0)
+        return r;
+    start_chunking(pipeline);
+    if (pipeline->oldest || !range_queue_is_exhausted(pipeline->queue))
+        return 0;
+    r = plan_finish(&pipeline->plan, error);
+    if (r == 0)
+        r = uploader_confirm_shared(pipeline->uploader, error);
+    return r < 0 ? r : 1;
+}
+
+static int replace_missing(struct pipeline *pipeline, struct error *error)
+{
+    int r;
+
+    if (uploader_load(pipeline->uploader).confirming > 0)
+        return 0;
+    r = plan_replace_dropped(&pipeline->plan, error);
+    return r < 0 ? r : 1;
+}
+
+/* The table does not wait until the packs have arrived: nothing refers to it yet. */
+static int upload_table(struct pipeline *pipeline, struct error *error)
+{
+    struct pack_layout *layout = &pipeline->layout;
+    int r;
+
+    if (plan_next_pack(&pipeline->plan) || uploader_load(pipeline->uploader).encoding > 0)
+        return 0;
+    r = plan_make_table(pipeline->manifest, &pipeline->plan, layout, error);
+    if (r == 0)
+        r = uploader_put_layer(pipeline->uploader, LAYER_CHUNKS, layout->table, layout->table_bytes,
+                               &pipeline->table_object, error);
+    free(STEAL_PTR(layout->table));
+    return r < 0 ? r : 1;
+}
+
+static int advance_phases(struct pipeline *pipeline, struct error *error)
+{
+    static int (*const steps[])(struct pipeline *,
+                                struct error *) = {[PHASE_WAITING] = load_parents,
+                                                   [PHASE_CHUNKING] = chunk_and_plan,
+                                                   [PHASE_CONFIRMING] = replace_missing,
+                                                   [PHASE_ENCODING] = upload_table};
+    int r = 1;
+
+    while (r > 0 && pipeline->phase < PHASE_UPLOADING) {
+        r = steps[pipeline->phase](pipeline, error);
+        if (r > 0)
+            pipeline->phase++;
+    }
+    return r < 0 ? r : uploader_advance(pipeline->uploader, error);
+}
+
+static int run_phases(struct pipeline *pipeline, struct error *error)
+{
+    int r = 0;
+
+    while (r == 0) {
+        const bool requests = uploader_load(pipeline->uploader).requests > 0;
+
+        if (pipeline->phase == PHASE_UPLOADING && !requests)
+            break;
+        r = receive_command(pipeline, requests ? 0 : LOOK_MSEC, error);
+        if (r == 0)
+            r = follow_journal(pipeline, error);
+        if (r == 0)
+            r = advance_phases(pipeline, error);
+        if (r == 0)
+            r = uploader_take_answers(pipeline->uploader, LOOK_MSEC, error);
+    }
+    return r;
+}
+
+static int list_objects(const struct pipeline *pipeline, struct upload_body *ret_list,
+                        struct error *error)
+{
+    const struct pack_layout *layout = &pipeline->layout;
+    const size_t bytes = (layout->pack_count + 2) * sizeof(struct object);
+    CLEANUP(free_ptr) struct object *objects = allocate(bytes);
+
+    objects[0] = pipeline->manifest_object;
+    objects[1] = pipeline->table_object;
+    memcpy(objects + 2, layout->packs, layout->pack_count * sizeof *objects);
+    return upload_body_from(objects, bytes, ret_list, error);
+}
+
+static int start_pipeline(struct pipeline *pipeline, struct pipeline_setup *setup,
+                          struct error *error)
+{
+    int r = setup->search ? setup->search(setup->search_context, &pipeline->parents, error) : 0;
+
+    parents_limit(&pipeline->parents, UINT64_MAX);
+    if (r == 0)
+        r = thread_pool_start(pipeline->threads, setup->idle, run_chunk_job, setup,
+                              &pipeline->chunkers, error);
+    return r < 0 ? r
+                 : uploader_start(setup, &pipeline->plan, pipeline->threads, &pipeline->uploader,
+                                  error);
+}
+
+static void pipeline_done(struct pipeline *pipeline)
+{
+    uploader_free(pipeline->uploader);
+    thread_pool_free(pipeline->chunkers);
+    while (pipeline->oldest)
+        remove_oldest_job(pipeline);
+    plan_done(&pipeline->plan);
+    pack_layout_done(&pipeline->layout);
+    parent_list_done(&pipeline->parents);
+    manifest_free(pipeline->manifest);
+    range_queue_free(pipeline->queue);
+}
+
+int pipeline_run(int socket, void *context)
+{
+    struct pipeline_setup *setup = context;
+    CLEANUP(pipeline_done)
+    struct pipeline pipeline = {
+        .setup = setup, .socket = socket, .queue = range_queue_new(), .threads = copy_threads(0)};
+    CLEANUP(upload_body_done) struct upload_body list = UPLOAD_BODY_INIT;
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    struct error_packet answer;
+    int r;
+
+    /* Inherited descriptors would keep locks, pipes and device memory alive as long as this
+     * process. */
+    fd_close_others(STDERR_FILENO + 1,
+                    (const int[]){socket, setup->directory, transfer_fd(setup->transfer)}, 3);
+    (void)prctl(PR_SET_NAME, "stasis-packer");
+    r = start_pipeline(&pipeline, setup, &error);
+    if (r == 0)
+        r = run_phases(&pipeline, &error);
+    if (r == 0)
+        r = list_objects(&pipeline, &list, &error);
+    error_pack(r, &error, &answer);
+    if (ipc_send(socket, &answer, error_packet_length(&answer), &list.fd, r == 0) == 0 && r == 0)
+        uploader_await_cache(pipeline.uploader, socket, LOOK_MSEC);
+    return 0;
+}

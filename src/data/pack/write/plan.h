@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides for each chunk whether it is taken from a pack that has it, or goes into a new one. It
+ * does no I/O, and the same ranges in the same order give the same packs.
+ *
+ * Codes: "out-of-memory".
+ */
+#pragma once
+
+#include "data/format/manifest.h"
+#include "data/pack/write/chunker.h"
+#include "data/pack/write/index.h"
+#include "data/pack/write/pending-pack.h"
+
+/* A chunk of a file is its position in the index, or this bit and a number of zeros. */
+#define PLANNED_ZEROS UINT32_C(0x80000000)
+
+struct planned_file {
+    const struct pack_input *input; /* NULL: none of its ranges has come yet */
+    uint32_t *chunks;
+    size_t count;
+    uint64_t bytes;
+    struct pending_pack open; /* takes its new chunks, unless the file is small */
+    uint32_t continued;       /* its last chunk that is not zero, if that is shared */
+};
+
+/* Zero at first. The tables of other snapshots are added to the index before any range. */
+struct pack_plan {
+    struct chunk_index index;
+    struct planned_file *files; /* by the serial of their input */
+    size_t file_count;
+    size_t chunk_count;
+    uint64_t unpacked; /* bytes of files that are zero or shared */
+
+    struct pending_pack mixed; /* takes chunks of several files */
+    struct pending_pack *full; /* in the order in which the uploader takes them */
+    size_t full_count, full_taken;
+    uint64_t packed, left;
+    uint64_t fragmentation; /* see may_share_run() */
+};
+
+enum chunk_size plan_chunk_size(const struct pack_plan *plan);
+
+/* Takes the ranges in the order of the queue. Returns 1 if the chunk size has changed since this
+ * one was cut. It has corrected the range then, which has to be cut and passed again. */
+int plan_add(struct pack_plan *plan, struct input_range *range, struct error *error);
+
+/* After the last range: counts what is used of the packs of other snapshots, and drops those that
+ * are not worth it. Calls plan_replace_dropped(). */
+int plan_finish(struct pack_plan *plan, struct error *error);
+
+/* Moves the chunks of dropped packs to new packs. */
+int plan_replace_dropped(struct pack_plan *plan, struct error *error);
+
+/* Returns the next full pack, or NULL. plan_take_pack() passes it to the caller. */
+const struct pending_pack *plan_next_pack(struct pack_plan *plan);
+struct pending_pack plan_take_pack(struct pack_plan *plan);
+
+/* Records where an encoded pack has its chunks. */
+void plan_record_pack(struct pack_plan *plan, const struct pending_pack *pending);
+
+void plan_done(struct pack_plan *plan);
+
+struct pack_layout {
+    void *table;
+    size_t table_bytes;
+    /* Those that the table refers to, in the order of their first use, each one once. */
+    struct object *packs;
+    size_t pack_count;
+};
+
+/* Makes the table of chunks once all packs are encoded. `layout` is zero at first, and needs
+ * pack_layout_done() also after an error. "snapshot-chunks". */
+int plan_make_table(const struct manifest *manifest, const struct pack_plan *plan,
+                    struct pack_layout *layout, struct error *error);
+
+void pack_layout_done(struct pack_layout *layout);

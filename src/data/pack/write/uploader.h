@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Uploads the full packs of a plan. Each is encoded by a thread, looked up in the store,
+ * sent, and then added to the cache by another thread. Only uploader_await_cache() and
+ * uploader_take_answers() wait.
+ */
+#pragma once
+
+#include "data/pack/write/pipeline.h"
+#include "data/pack/write/plan.h"
+
+struct uploader;
+
+/* The arguments must outlive it. `threads` encode. The caller frees it, also after a failure. */
+int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, unsigned threads,
+                   struct uploader **ret_uploader, struct error *error);
+
+/* See packer_raise_priority(). */
+void uploader_raise_priority(struct uploader *uploader);
+
+/* Goes on with what threads have finished, and begins to encode the packs for which there is
+ * room. */
+int uploader_advance(struct uploader *uploader, struct error *error);
+
+/* Goes on with what the store has answered. Waits up to `timeout_msec` for that. */
+int uploader_take_answers(struct uploader *uploader, int timeout_msec, struct error *error);
+
+/* Asks the store for each pack of another snapshot that the plan still uses, and drops those that
+ * it lacks. */
+int uploader_confirm_shared(struct uploader *uploader, struct error *error);
+
+/* Sends the manifest or the table, whose media type is `layer`. Encrypts it if there is a key. */
+int uploader_put_layer(struct uploader *uploader, const char *layer, const void *data,
+                       size_t length, struct object *ret_object, struct error *error);
+
+struct uploader_load {
+    unsigned encoding;
+    unsigned requests;
+    unsigned confirming; /* of the requests */
+};
+
+struct uploader_load uploader_load(const struct uploader *uploader);
+
+/* Returns when the cache has the packs, or `fd` is readable. */
+void uploader_await_cache(struct uploader *uploader, int fd, int timeout_msec);
+
+/* `uploader` may be NULL. */
+void uploader_free(struct uploader *uploader);
