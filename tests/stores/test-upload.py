@@ -72,12 +72,17 @@ def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, 
     command, packer = stop_at(machine, store, point, "--leave-running")
     wait_until(lambda: worker_policies(packer) == policies, f"threads with the policies {policies}")
     # Standard streams, its owner, the transfer and a channel; all files are those of the snapshot.
+    events = 0
     for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():
         try:
             target = os.readlink(fd)
         except FileNotFoundError:
             continue
+        if target == "anon_inode:[eventfd]":
+            events += 1
+            continue
         expect(int(fd.name) <= 2 or target.startswith("socket:") or "/.scratch/" in target, f"no {target} inherited")
+    expect(events == 1, f"only the eventfd of its thread pools, not {events}")
     command.send_signal(signal.SIGCONT)
     machine.answer_of(command)
     workload.expect(2)

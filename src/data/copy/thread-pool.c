@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <sys/resource.h>
 
 #include "base/basic/text.h"
@@ -19,6 +20,7 @@ struct thread_pool {
     pthread_t threads[COPY_THREADS_MAXIMUM];
     unsigned count, load;
     int policy; /* of the process */
+    int event;  /* -1: none */
 
     pthread_mutex_t lock; /* protects the fields below */
     pthread_cond_t changed;
@@ -59,6 +61,11 @@ static void *run_pool_thread(void *argument)
         pool->work(pool->context, job);
         (void)pthread_mutex_lock(&pool->lock);
         push_job(&pool->done, job);
+        /* Without the lock: the thread that wakes up wants it, and may displace an idle one. */
+        (void)pthread_mutex_unlock(&pool->lock);
+        if (pool->event >= 0)
+            (void)eventfd_write(pool->event, 1);
+        (void)pthread_mutex_lock(&pool->lock);
     }
     (void)pthread_mutex_unlock(&pool->lock);
     return NULL;
@@ -96,7 +103,7 @@ static void set_policy(const struct thread_pool *pool, int policy)
         (void)pthread_setschedparam(pool->threads[i], policy, &(struct sched_param){0});
 }
 
-int thread_pool_start(unsigned threads, bool idle, pool_work *work, void *context,
+int thread_pool_start(unsigned threads, bool idle, int event, pool_work *work, void *context,
                       struct thread_pool **ret_pool, struct error *error)
 {
     struct thread_pool *pool = allocate(sizeof *pool);
@@ -106,6 +113,7 @@ int thread_pool_start(unsigned threads, bool idle, pool_work *work, void *contex
     *pool = (struct thread_pool){.work = work,
                                  .context = context,
                                  .policy = sched_getscheduler(0),
+                                 .event = event,
                                  .lock = PTHREAD_MUTEX_INITIALIZER,
                                  .changed = PTHREAD_COND_INITIALIZER,
                                  .paused = idle && !may_leave_idle()};
@@ -195,6 +203,7 @@ int parallel_run(unsigned threads, parallel_body body, void *context, struct err
     struct parallel_work work = {.body = body, .context = context};
     struct thread_pool pool = {.work = run_parallel_job,
                                .context = &work,
+                               .event = -1,
                                .lock = PTHREAD_MUTEX_INITIALIZER,
                                .changed = PTHREAD_COND_INITIALIZER,
                                .closing = true};

@@ -29,8 +29,9 @@ struct pool_job {
 typedef void pool_work(void *context, struct pool_job *job);
 
 /* With `idle`, the threads run only on processors that nothing else wants, until
- * thread_pool_raise_priority(). "system". */
-int thread_pool_start(unsigned threads, bool idle, pool_work *work, void *context,
+ * thread_pool_raise_priority(). `event` is an eventfd(2) of the caller, which is signalled after
+ * each job. "system". */
+int thread_pool_start(unsigned threads, bool idle, int event, pool_work *work, void *context,
                       struct thread_pool **ret_pool, struct error *error);
 void thread_pool_raise_priority(struct thread_pool *pool);
 

@@ -31,7 +31,6 @@ struct transfer_channel {
     uint32_t first_free, first_failed;
     uint32_t unreleased; /* pieces */
     int loss;            /* the negative errno with which the socket has failed */
-    bool woken;
     atomic_bool cancelled;
     struct channel_reply reply;
 };
@@ -79,9 +78,9 @@ void transfer_cancel(struct transfer_channel *channel)
     (void)shutdown(channel->socket, SHUT_RDWR);
 }
 
-void transfer_wake(struct transfer_channel *channel)
+int transfer_channel_fd(const struct transfer_channel *channel)
 {
-    channel->woken = true;
+    return channel->socket;
 }
 
 static uint32_t entry_add(struct transfer_channel *channel, struct transfer_request *request)
@@ -332,7 +331,6 @@ struct transfer_request *transfer_complete(struct transfer_channel *channel, int
     uint64_t start = clock_now_usec();
     unsigned overtime = 0;
 
-    channel->woken = false;
     for (;;) {
         struct transfer_request *request = take_failed(channel);
         int left = msec_left(start, timeout_msec);
@@ -343,7 +341,7 @@ struct transfer_request *transfer_complete(struct transfer_channel *channel, int
         if (channel->pending == 0 && (left < 0 || channel_is_closed(channel)))
             return NULL;
         /* After its time the call still takes what has arrived, but no endless stream. */
-        if (channel->woken || (left == 0 && overtime++ == RING_WINDOW))
+        if (left == 0 && overtime++ == RING_WINDOW)
             return NULL;
         length = await_reply(channel, left);
         if (length == 0 && !channel_is_closed(channel))

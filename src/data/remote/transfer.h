@@ -124,8 +124,9 @@ void transfer_submit(struct transfer_channel *channel, struct transfer_request *
  * does not wait; -1: no limit), a signal has arrived, or nothing is pending. */
 struct transfer_request *transfer_complete(struct transfer_channel *channel, int timeout_msec);
 
-/* For `receive`: lets transfer_complete() return NULL after this piece. */
-void transfer_wake(struct transfer_channel *channel);
+/* For poll(2), after transfer_complete() has returned NULL: it is readable when an answer
+ * arrives. */
+int transfer_channel_fd(const struct transfer_channel *channel);
 
 /* Lets all pending and later requests complete at once, with -ECANCELED. Any thread may call it. */
 void transfer_cancel(struct transfer_channel *channel);

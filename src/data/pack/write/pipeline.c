@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 
@@ -17,8 +18,7 @@
 #include "data/pack/write/uploader.h"
 
 enum {
-    /* The process waits for threads, a journal, a channel and its owner, by looking at them. */
-    LOOK_MSEC = 4,
+    JOURNAL_POLL_MSEC = 4, /* its writers wake nobody */
     RANGES_PER_THREAD = 3,
     OPENING_BYTES = 64 << 10, /* opening a file takes about as long as cutting these */
 };
@@ -44,6 +44,7 @@ struct chunk_job {
 struct pipeline {
     const struct pipeline_setup *setup;
     int socket;
+    int event; /* of all thread pools */
     enum pipeline_phase phase;
     struct parent_list parents;
     struct range_queue *queue;
@@ -118,24 +119,29 @@ static int accept_manifest(struct pipeline *pipeline, int fd, struct error *erro
                                       &pipeline->manifest_object, error);
 }
 
+static bool is_following(const struct pipeline *pipeline)
+{
+    return pipeline->setup->journal && !pipeline->manifest;
+}
+
 static int follow_journal(struct pipeline *pipeline, struct error *error)
 {
-    const struct journal *journal = pipeline->manifest ? NULL : pipeline->setup->journal;
     const struct stored_extent *extent;
     int r = 0;
 
-    while (r == 0 && journal && (extent = journal_at(journal, pipeline->journal_position))) {
+    while (r == 0 && is_following(pipeline) &&
+           (extent = journal_at(pipeline->setup->journal, pipeline->journal_position))) {
         pipeline->journal_position++;
         r = range_queue_follow(pipeline->queue, extent, error);
     }
     return r;
 }
 
-static int receive_command(struct pipeline *pipeline, int timeout_msec, struct error *error)
+static int receive_command(struct pipeline *pipeline, struct error *error)
 {
     CLEANUP(close_fd) int fd = -1;
     char command = 0;
-    ssize_t n = ipc_receive(pipeline->socket, &command, sizeof command, &fd, 1, timeout_msec);
+    ssize_t n = ipc_receive(pipeline->socket, &command, sizeof command, &fd, 1, 0);
     int r;
 
     if (n == -EAGAIN)
@@ -282,22 +288,23 @@ static int advance_phases(struct pipeline *pipeline, struct error *error)
     return r < 0 ? r : uploader_advance(pipeline->uploader, error);
 }
 
+/* The phases come after the uploader, so that they have seen all that happened before the wait. */
 static int run_phases(struct pipeline *pipeline, struct error *error)
 {
     int r = 0;
 
-    while (r == 0) {
-        const bool requests = uploader_load(pipeline->uploader).requests > 0;
-
-        if (pipeline->phase == PHASE_UPLOADING && !requests)
-            break;
-        r = receive_command(pipeline, requests ? 0 : LOOK_MSEC, error);
+    while (r == 0 &&
+           (pipeline->phase < PHASE_UPLOADING || uploader_load(pipeline->uploader).requests > 0)) {
+        r = receive_command(pipeline, error);
         if (r == 0)
             r = follow_journal(pipeline, error);
         if (r == 0)
+            r = uploader_advance(pipeline->uploader, error);
+        if (r == 0)
             r = advance_phases(pipeline, error);
         if (r == 0)
-            r = uploader_take_answers(pipeline->uploader, LOOK_MSEC, error);
+            r = uploader_wait(pipeline->uploader, pipeline->socket,
+                              is_following(pipeline) ? JOURNAL_POLL_MSEC : -1, error);
     }
     return r;
 }
@@ -320,19 +327,24 @@ static int start_pipeline(struct pipeline *pipeline, struct pipeline_setup *setu
 {
     int r = setup->search ? setup->search(setup->search_context, &pipeline->parents, error) : 0;
 
+    if (r < 0)
+        return r;
     parents_limit(&pipeline->parents, UINT64_MAX);
-    if (r == 0)
-        r = thread_pool_start(pipeline->threads, setup->idle, run_chunk_job, setup,
-                              &pipeline->chunkers, error);
+    pipeline->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (pipeline->event < 0)
+        return error_set(error, "system", errno, "Can't create an eventfd");
+    r = thread_pool_start(pipeline->threads, setup->idle, pipeline->event, run_chunk_job, setup,
+                          &pipeline->chunkers, error);
     return r < 0 ? r
-                 : uploader_start(setup, &pipeline->plan, pipeline->threads, &pipeline->uploader,
-                                  error);
+                 : uploader_start(setup, &pipeline->plan, pipeline->threads, pipeline->event,
+                                  &pipeline->uploader, error);
 }
 
 static void pipeline_done(struct pipeline *pipeline)
 {
     uploader_free(pipeline->uploader);
     thread_pool_free(pipeline->chunkers);
+    close_fd(&pipeline->event);
     while (pipeline->oldest)
         remove_oldest_job(pipeline);
     plan_done(&pipeline->plan);
@@ -346,8 +358,11 @@ int pipeline_run(int socket, void *context)
 {
     struct pipeline_setup *setup = context;
     CLEANUP(pipeline_done)
-    struct pipeline pipeline = {
-        .setup = setup, .socket = socket, .queue = range_queue_new(), .threads = copy_threads(0)};
+    struct pipeline pipeline = {.setup = setup,
+                                .socket = socket,
+                                .event = -1,
+                                .queue = range_queue_new(),
+                                .threads = copy_threads(0)};
     CLEANUP(upload_body_done) struct upload_body list = UPLOAD_BODY_INIT;
     CLEANUP(error_done) struct error error = ERROR_INIT;
     struct error_packet answer;
@@ -365,6 +380,6 @@ int pipeline_run(int socket, void *context)
         r = list_objects(&pipeline, &list, &error);
     error_pack(r, &error, &answer);
     if (ipc_send(socket, &answer, error_packet_length(&answer), &list.fd, r == 0) == 0 && r == 0)
-        uploader_await_cache(pipeline.uploader, socket, LOOK_MSEC);
+        uploader_await_cache(pipeline.uploader, socket);
     return 0;
 }

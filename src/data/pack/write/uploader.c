@@ -6,12 +6,12 @@
 #include <poll.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
 #include "base/basic/array.h"
-#include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/copy/thread-pool.h"
 
@@ -106,6 +106,7 @@ struct uploader {
     struct pack_plan *plan;
     struct transfer_channel *channel;
     struct thread_pool *encoders, *cache_writers;
+    int event;
     struct spool spool;
     unsigned threads, requests, confirming;
     unsigned spooled_caching; /* packs that have a file of the spool, and wait for the cache */
@@ -140,7 +141,7 @@ static void run_cache_job(void *context, struct pool_job *job)
 }
 
 int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, unsigned threads,
-                   struct uploader **ret_uploader, struct error *error)
+                   int event, struct uploader **ret_uploader, struct error *error)
 {
     struct uploader *uploader = *ret_uploader = allocate(sizeof *uploader);
     int r;
@@ -151,17 +152,18 @@ int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, u
                                                .compression = setup->compression,
                                                .salted = !setup->search},
                                   .plan = plan,
+                                  .event = event,
                                   .spool.directory = setup->scratch,
                                   .threads = threads,
                                   .idle = setup->idle,
                                   .requested = json_object()};
     r = transfer_channel_new(setup->transfer, &uploader->channel, error);
     if (r == 0)
-        r = thread_pool_start(threads, setup->idle, run_encode_job, uploader, &uploader->encoders,
-                              error);
+        r = thread_pool_start(threads, setup->idle, event, run_encode_job, uploader,
+                              &uploader->encoders, error);
     return r < 0 ? r
-                 : thread_pool_start(threads / ENCODERS_PER_CACHE_WRITER + 1, true, run_cache_job,
-                                     uploader, &uploader->cache_writers, error);
+                 : thread_pool_start(threads / ENCODERS_PER_CACHE_WRITER + 1, true, event,
+                                     run_cache_job, uploader, &uploader->cache_writers, error);
 }
 
 void uploader_raise_priority(struct uploader *uploader)
@@ -347,17 +349,33 @@ static int continue_upload(struct uploader *uploader, struct upload_job *upload,
     return 0;
 }
 
-int uploader_take_answers(struct uploader *uploader, int timeout_msec, struct error *error)
+/* Returns whether `fd` is readable. The event is reset before the caller looks at the pools, so a
+ * job that it misses ends the next wait. */
+static bool await_activity(const struct uploader *uploader, int fd, int timeout_msec)
 {
+    struct pollfd items[] = {
+        {.fd = fd, .events = POLLIN},
+        {.fd = uploader->event, .events = POLLIN},
+        {.fd = uploader->requests ? transfer_channel_fd(uploader->channel) : -1, .events = POLLIN}};
+
+    if (poll(items, 3, timeout_msec) > 0 && items[1].revents)
+        (void)eventfd_read(uploader->event, &(eventfd_t){0});
+    return items[0].revents != 0;
+}
+
+int uploader_wait(struct uploader *uploader, int fd, int timeout_msec, struct error *error)
+{
+    struct transfer_request *request;
+    bool answered = false;
     int r = 0;
 
-    for (int msec = timeout_msec; r == 0 && uploader->requests > 0; msec = 0) {
-        struct transfer_request *request = transfer_complete(uploader->channel, msec);
-
-        if (!request)
-            break;
+    while (r == 0 && uploader->requests > 0 &&
+           (request = transfer_complete(uploader->channel, 0))) {
+        answered = true;
         r = continue_upload(uploader, UPLOAD_OF(request, request), error);
     }
+    if (!answered)
+        (void)await_activity(uploader, fd, timeout_msec);
     return r;
 }
 
@@ -411,11 +429,11 @@ struct uploader_load uploader_load(const struct uploader *uploader)
                                   .confirming = uploader->confirming};
 }
 
-void uploader_await_cache(struct uploader *uploader, int fd, int timeout_msec)
+void uploader_await_cache(struct uploader *uploader, int fd)
 {
     thread_pool_raise_priority(uploader->cache_writers);
     while (thread_pool_load(uploader->cache_writers) > 0) {
-        if (!take_cached(uploader) && fd_wait(fd, POLLIN, timeout_msec) == 0)
+        if (!take_cached(uploader) && await_activity(uploader, fd, -1))
             return;
     }
 }

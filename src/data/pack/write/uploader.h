@@ -2,7 +2,7 @@
 /*
  * Uploads the full packs of a plan. Each is encoded by a thread, looked up in the store,
  * sent, and then added to the cache by another thread. Only uploader_await_cache() and
- * uploader_take_answers() wait.
+ * uploader_wait() wait.
  */
 #pragma once
 
@@ -11,9 +11,10 @@
 
 struct uploader;
 
-/* The arguments must outlive it. `threads` encode. The caller frees it, also after a failure. */
+/* The arguments must outlive it. `threads` encode. `event` is a non-blocking eventfd(2) for all
+ * thread pools of the process. The caller frees the uploader, also after a failure. */
 int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, unsigned threads,
-                   struct uploader **ret_uploader, struct error *error);
+                   int event, struct uploader **ret_uploader, struct error *error);
 
 /* See packer_raise_priority(). */
 void uploader_raise_priority(struct uploader *uploader);
@@ -22,8 +23,9 @@ void uploader_raise_priority(struct uploader *uploader);
  * room. */
 int uploader_advance(struct uploader *uploader, struct error *error);
 
-/* Goes on with what the store has answered. Waits up to `timeout_msec` for that. */
-int uploader_take_answers(struct uploader *uploader, int timeout_msec, struct error *error);
+/* Goes on with what the store has answered. If there is nothing, waits up to `timeout_msec` (-1: no
+ * limit) until there is, a thread finishes a job, or `fd` is readable. */
+int uploader_wait(struct uploader *uploader, int fd, int timeout_msec, struct error *error);
 
 /* Asks the store for each pack of another snapshot that the plan still uses, and drops those that
  * it lacks. */
@@ -42,7 +44,7 @@ struct uploader_load {
 struct uploader_load uploader_load(const struct uploader *uploader);
 
 /* Returns when the cache has the packs, or `fd` is readable. */
-void uploader_await_cache(struct uploader *uploader, int fd, int timeout_msec);
+void uploader_await_cache(struct uploader *uploader, int fd);
 
 /* `uploader` may be NULL. */
 void uploader_free(struct uploader *uploader);
