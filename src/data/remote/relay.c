@@ -18,7 +18,6 @@
 
 enum {
     RELAY_THREADS = 64, /* each waits for one connection at a time */
-    FETCH_ATTEMPTS = 3,
     CHECK_MSEC = 100,
     PIECE_BYTES = 128 << 10,
 };
@@ -107,15 +106,12 @@ static int fetch_object(const struct relay_worker *worker, const struct object *
 {
     CLEANUP(free_sha256) struct sha256_state *state = sha256_begin();
 
-    for (int attempt = 0; attempt < FETCH_ATTEMPTS; attempt++) {
-        struct download download = {.request = {.verb = TRANSFER_OBJECT_GET,
-                                                .object = *object,
-                                                .length = object->bytes,
-                                                .fresh = attempt > 0,
-                                                .receive = receive_object},
-                                    .fd = fd,
-                                    .failure = lseek(fd, 0, SEEK_SET) < 0 ? -errno : 0,
-                                    .state = state};
+    for (unsigned attempt = 0; attempt < TRANSFER_GET_ATTEMPTS; attempt++) {
+        struct download download = {
+            .request = transfer_get_request(object, 0, object->bytes, attempt, receive_object),
+            .fd = fd,
+            .failure = lseek(fd, 0, SEEK_SET) < 0 ? -errno : 0,
+            .state = state};
         int r = perform_request(worker, worker->from, &download.request, error);
         const struct sha256 digest = sha256_finish(state);
 

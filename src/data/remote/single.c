@@ -13,7 +13,7 @@
 #include "data/remote/listing.h"
 #include "data/remote/process.h"
 
-enum { CHECK_INTERVAL_MSEC = 100, DIGEST_TRIES = 3 };
+enum { CHECK_INTERVAL_MSEC = 100 };
 
 struct single {
     struct transfer_request request; /* first, so that `receive` finds the rest */
@@ -112,12 +112,10 @@ int transfer_put_object(struct transfer *transfer, const void *data, size_t leng
 int transfer_get_object(struct transfer *transfer, const struct object *object, void **ret_data,
                         struct error *error)
 {
-    for (unsigned tries = 0; tries < DIGEST_TRIES; tries++) {
+    for (unsigned attempt = 0; attempt < TRANSFER_GET_ATTEMPTS; attempt++) {
         CLEANUP(single_done)
-        struct single single = {.request = {.verb = TRANSFER_OBJECT_GET,
-                                            .object = *object,
-                                            .length = object->bytes,
-                                            .fresh = tries > 0}};
+        struct single single = {
+            .request = transfer_get_request(object, 0, object->bytes, attempt, collect_answer)};
         CLEANUP(free_ptr) char *data = NULL;
         struct sha256 digest;
         int r = object->bytes > 0 ? single_perform(transfer, &single, error) : 0;

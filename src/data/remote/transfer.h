@@ -84,6 +84,11 @@ struct transfer_segment {
 
 enum { TRANSFER_SEGMENTS_MAXIMUM = 1024, TRANSFER_FILES_MAXIMUM = 128 /* different descriptors */ };
 
+struct transfer_request;
+
+typedef void transfer_receive(struct transfer_request *request, uint64_t offset, const void *data,
+                              size_t length);
+
 /* It belongs to the channel until it is complete. */
 struct transfer_request {
     enum transfer_verb verb;
@@ -101,12 +106,30 @@ struct transfer_request {
     /* Takes the answer of a GET or LIST, within transfer_complete(): in order, each byte once, and
      * never more than was asked for. `offset` counts from the beginning of the answer. The memory
      * is shared with the child, and valid only during the call: copy it, and check the copy. */
-    void (*receive)(struct transfer_request *request, uint64_t offset, const void *data,
-                    size_t length);
+    transfer_receive *receive;
 
     int result;         /* 0 or a negative errno, once it is complete */
     struct error error; /* the owner releases it */
 };
+
+/* Bytes that don't match their digest may have been damaged on their way, or by a mirror. They are
+ * requested so many times in all. */
+enum { TRANSFER_GET_ATTEMPTS = 3 };
+
+/* Returns the request for one of these attempts, counted from 0. Only the first may use a
+ * mirror. */
+static inline struct transfer_request transfer_get_request(const struct object *object,
+                                                           uint64_t offset, uint64_t length,
+                                                           unsigned attempt,
+                                                           transfer_receive *receive)
+{
+    return (struct transfer_request){.verb = TRANSFER_OBJECT_GET,
+                                     .object = *object,
+                                     .offset = offset,
+                                     .length = length,
+                                     .fresh = attempt > 0,
+                                     .receive = receive};
+}
 
 /* A channel belongs to one thread, of this process or of any child that it has forked since
  * transfer_start(). Freeing it, or the end of its process, cancels its pending requests. */

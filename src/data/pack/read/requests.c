@@ -14,7 +14,6 @@ enum {
     REQUEST_BYTES_MAXIMUM = 8 << 20,
     GAP_SHARE = 8,         /* a request has at most so small a share of bytes that nobody wants */
     OBJECT_REQUESTS = 128, /* the most for a manifest or a table */
-    ATTEMPTS = 3,          /* for a part that is wrong or missing */
 };
 
 struct pack_request {
@@ -105,15 +104,11 @@ static void request_range(struct pack_queue *queue, struct read_part *parts, uin
 {
     struct pack_request *request = allocate(sizeof *request);
 
-    *request = (struct pack_request){.base = {.verb = TRANSFER_OBJECT_GET,
-                                              .object = *parts->pack,
-                                              .offset = offset,
-                                              .length = length,
-                                              .fresh = parts->attempts > 0,
-                                              .receive = receive_parts},
-                                     .queue = queue,
-                                     .parts = parts,
-                                     .arriving = parts};
+    *request = (struct pack_request){
+        .base = transfer_get_request(parts->pack, offset, length, parts->attempts, receive_parts),
+        .queue = queue,
+        .parts = parts,
+        .arriving = parts};
     for (struct read_part *part = parts; part; part = part->next)
         part->requests++;
     queue->pending++;
@@ -194,7 +189,8 @@ static void finish_request(struct pack_queue *queue, struct pack_request *reques
             part->result = failure;
         if (--part->requests > 0)
             continue;
-        if ((part->result == -EBADMSG || part->result == -ENOENT) && ++part->attempts < ATTEMPTS)
+        if ((part->result == -EBADMSG || part->result == -ENOENT) &&
+            ++part->attempts < TRANSFER_GET_ATTEMPTS)
             pack_requests_add(queue, part);
         else
             finish_requested_part(queue, part, part->result);

@@ -258,13 +258,9 @@ static int request_table(struct table_download *download, struct transfer_channe
     for (uint64_t offset = 0; offset < object->bytes; offset += TABLE_RANGE_BYTES) {
         struct table_range *range = &download->ranges[download->count++];
 
-        *range = (struct table_range){
-            .request = {.verb = TRANSFER_OBJECT_GET,
-                        .object = *object,
-                        .offset = offset,
-                        .length = MIN(object->bytes - offset, TABLE_RANGE_BYTES),
-                        .receive = receive_table_range},
-            .table = *ret_table};
+        range->request = transfer_get_request(
+            object, offset, MIN(object->bytes - offset, TABLE_RANGE_BYTES), 0, receive_table_range);
+        range->table = *ret_table;
         transfer_submit(channel, &range->request);
     }
     return 0;
