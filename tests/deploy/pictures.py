@@ -277,6 +277,7 @@ def test_archives(setup):
 @pytest.mark.long
 def test_interrupted(setup):
     """A build that is told to end, at any time, leaves nothing, and no half archive"""
+    setup.build("--save", setup.saved, "agent", "cli")
     before = setup.state(), archive_sizes(setup)
     # While files are arranged, while an image is built, while it is saved.
     for number, folder, sign in ((signal.SIGINT, setup.temporary, "build-images.*/files/agent"),
