@@ -3,7 +3,7 @@ fake_server = static_library('fake-server', 'fake-server.c', 'fake-server-object
   include_directories: source_dir, dependencies: [basic, kube])
 simulated_cluster = declare_dependency(link_with: fake_server, dependencies: [basic, loop, kube, quick_link])
 
-# The number of worlds that `make test` runs with sanitizers, and of further ones that `make test-long` runs
+# The last seed that `make test` runs with sanitizers, and the last of the further ones that `make test-long` runs
 # without, six times as fast. Then the libraries, and more sources.
 simulations = {
   'agent': [20, 300, [agent], ['agent-pods.c', 'fake-executor.c']],
@@ -23,8 +23,8 @@ simulations = {
 foreach name, row : simulations
   simulation = executable('sim-' + name, 'sim-' + name + '.c', row[3], dependencies: [row[2], simulated_cluster])
   test('sim-' + name, simulation, args: ['1', row[0].to_string()], suite: 'sim', timeout: 300)
-  test('long sim-' + name, simulation, args: [(row[0] + 1).to_string(), row[1].to_string()], suite: 'random',
-    timeout: 1800)
+  test('long sim-' + name, simulation, args: [(row[0] + 1).to_string(), (row[1] - row[0]).to_string()],
+    suite: 'random', timeout: 1800)
 endforeach
 
 # Single cases against the same server.
