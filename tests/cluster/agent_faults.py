@@ -49,6 +49,14 @@ def halted_operation(cluster, node):
                                    None), "an operation to be halted", 120)
 
 
+def continue_operations(cluster):
+    """Returns whether one was halted."""
+    halted = [pid for node in cluster.nodes for pid, state in agent_processes(cluster, node).items() if state == "T"]
+    for pid in halted:
+        os.kill(pid, signal.SIGCONT)
+    return bool(halted)
+
+
 def kill_all(pids):
     for number in (signal.SIGSTOP, signal.SIGKILL):  # none of them may notice the end of another
         for pid in pids:

@@ -17,6 +17,7 @@ import suite  # noqa: E402
 from api import wait_until  # noqa: E402
 from product import events_of, pod_of_job, wait_event, wait_log  # noqa: E402
 from harness import expect  # noqa: E402
+from report import shared_story  # noqa: E402
 from restores import model_of  # noqa: E402
 
 NAMESPACE = "dynamo-system"
@@ -48,6 +49,7 @@ def wait_failed(cluster, name, part, timeout=90):
     expect(part in wait_event(cluster, name, "CheckpointFailed", NAMESPACE), "the same in an event")
 
 
+@shared_story
 def test_document(cluster, _):
     """The guide's DynamoCheckpoint, as printed, becomes Ready, and kubectl shows it as printed there"""
     text = DOCUMENT.read_text().replace(f"image: {DYNAMO}\n",
@@ -71,6 +73,7 @@ def test_document(cluster, _):
         "ttlSecondsAfterFinished") == 300, "the Job to be let go", 30)
 
 
+@shared_story
 def test_restore(cluster, _):
     """A pod that names the checkpoint goes on with what was in memory"""
     source = pod_of_job(cluster, f"checkpoint-job-{HASH}-1", NAMESPACE)
@@ -205,6 +208,7 @@ def scale(cluster, graph, service, replicas):
     return pods_of(cluster, graph)
 
 
+@shared_story
 def test_graph(cluster, installed):
     """The guide's DynamoGraphDeployment: its worker starts cold, and a second one goes on from there"""
     text = GRAPH.read_text().replace(f"image: {DYNAMO}\n",
@@ -246,6 +250,7 @@ def change_port(cluster, installed):
     expect(not snapshot.exists(), f"{snapshot} to go with it")
 
 
+@shared_story
 def test_graph_that_waits(cluster, installed):
     """With WaitForCheckpoint there are no pods until they can be restored; a Service finds them"""
     text = GRAPH.read_text().replace("name: my-llm", "name: waits").replace(
@@ -303,6 +308,7 @@ def pod_snapshot(name, pod):
             "spec": {"source": {"podRef": {"name": pod, "containers": ["main"]}}}}
 
 
+@shared_story
 def test_snapshot_job(cluster, _):
     """A SnapshotJob runs a pod for a PodSnapshot. A pod that names it waits for it, and is restored from it"""
     slow = {"name": "main", "image": product.CHECKPOINT_IMAGE, "imagePullPolicy": "Never",
@@ -321,6 +327,7 @@ def test_snapshot_job(cluster, _):
     expect(row.split()[:5] == ["made", "False", "True", "True", "made"], f"seen {row}")
 
 
+@shared_story
 def test_pod_snapshot(cluster, installed):
     """A PodSnapshot of a running pod; its snapshot goes with it. A pod that can't be saved is left alone"""
     source = shapes.pod("running", "control", "", command=shapes.PROGRAM)
@@ -396,18 +403,16 @@ TESTS = [test_document, test_restore, test_gpu_library, test_another_version, te
          test_pages, test_rights, test_uninstall]
 
 
-def run(cluster, report):
+def run_tests(cluster, report):
     reference = pictures.full_name(product.CHECKPOINT_IMAGE)
     for node in cluster.nodes.values():
         node.ctr("images", "tag", "--force", reference, DYNAMO)
     installed = product.install(cluster, "snapshot", NAMESPACE, **VALUES)
-    for test in TESTS:
-        report.run(test, cluster, installed)
-    if report.failed:
+    if not report.run_all(TESTS, cluster, installed):
         for pod in cluster.list("pods", NAMESPACE, OPERATOR):
             print("# " + cluster.logs_so_far(pod["metadata"]["name"], NAMESPACE)[-6000:].replace("\n", "\n# "))
         print("# " + json.dumps([one.get("status") for one in cluster.list("dckpt", NAMESPACE)]))
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run, policies=True))
+    sys.exit(suite.main(__doc__, run_tests, policies=True))

@@ -238,9 +238,7 @@ def run_all(cluster, report):
     configure(cluster)
     servers.checkpoint(cluster, manifest(cluster, "n1"), "warm")
     servers.checkpoint(cluster, manifest(cluster, "n1", GUARDED), "guarded")
-    for test in TESTS:
-        report.run(test, cluster, agents)
-    if report.failed:
+    if not report.run_all(TESTS, cluster, agents):
         print("# " + agents.logs()[-6000:].replace("\n", "\n# "))
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Dynamo with the chart chrek: the guide, and a graph of Dynamo's real frontend and runtime. TAP."""
+"""Dynamo with the chart chrek: a graph of Dynamo's real frontend and runtime. TAP."""
 import json
 import shutil
 import sys
@@ -145,9 +145,7 @@ def test_graph_restores(cluster, installed):
 
 def run(cluster, report):
     installed = dynamo_guide.install(cluster)
-    for test in (*dynamo_guide.TESTS, test_graph_serves, test_graph_changes, test_graph_restores):
-        report.run(test, cluster, installed)
-    if report.failed:
+    if not report.run_all((test_graph_serves, test_graph_changes, test_graph_restores), cluster, installed):
         for pod in cluster.list("pods", NAMESPACE):
             name = pod["metadata"]["name"]
             print(f"# {name}: " + cluster.logs_so_far(name, NAMESPACE)[-1500:].replace("\n", "\n# "))

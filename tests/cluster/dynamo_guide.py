@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The guide to ChReK with Dynamo, from top to bottom, with the chart chrek: tests of dynamo.py.
+"""The guide to ChReK with Dynamo, from top to bottom, with the chart chrek: stories of stories.py.
 Its workers are examples/workload/workload.py under the name dynamo.vllm."""
 import pathlib
 
@@ -10,6 +10,7 @@ from api import wait_until
 from checkpoints import DYNAMO, HASH, NAMESPACE, pods_of, scale, wait_phase
 from harness import expect
 from product import wait_log
+from report import story
 
 VALUES = pathlib.Path(__file__).parent / "documents/dynamo-values.yaml"
 # The second document of the guide's complete example.
@@ -65,6 +66,7 @@ def expect_restored(cluster, pod):
     expect("loaded" not in log, f"no cold start in {log!r}")
 
 
+@story
 def test_guide_auto_mode(cluster, _):
     """The guide's graph: a cold worker, a checkpoint named by its hash, and the commands that look into it"""
     apply(cluster, checkpoints.GRAPH.read_text())
@@ -85,6 +87,7 @@ def test_guide_auto_mode(cluster, _):
     expect("'VllmWorker' has no readiness probe" in warning, f"seen {warning}")
 
 
+@story
 def test_guide_sharing(cluster, _):
     """A second graph with the same identity is restored from the checkpoint of the first"""
     apply(cluster, checkpoints.GRAPH.read_text().replace("name: my-llm", "name: second"))
@@ -93,6 +96,7 @@ def test_guide_sharing(cluster, _):
     cluster.kubectl("delete", "dgd", "my-llm", "second", "--namespace", NAMESPACE)
 
 
+@story
 def test_guide_complete_example(cluster, installed):
     """A DynamoCheckpoint and a graph that refers to it; without the snapshot, a worker starts cold"""
     cluster.kubectl("create", "secret", "generic", "hf-token-secret", "--namespace", NAMESPACE,
@@ -113,3 +117,9 @@ def test_guide_complete_example(cluster, installed):
 
 
 TESTS = [test_guide_auto_mode, test_guide_sharing, test_guide_complete_example]
+
+
+def run_tests(cluster, report):
+    installed = install(cluster)
+    if not report.run_all(TESTS, cluster, installed):
+        print("# " + installed.logs()[-6000:].replace("\n", "\n# "))

@@ -19,6 +19,7 @@ from eras_groups import test_group  # noqa: E402
 from eras_storage import STORAGE_TESTS  # noqa: E402
 from product import NAMESPACE, events_of, pod_of_job, wait_event, wait_job  # noqa: E402
 from harness import Failure, equal, expect, manual  # noqa: E402
+from report import story  # noqa: E402
 from restores import (CHECKPOINT, CONTAINER, STATUS, TRACED, annotations_of, damage, end_with,  # noqa: E402
                       expect_cold, expect_ended_once, expect_restored, failures, save)
 from templates import test_template, test_updated_source  # noqa: E402
@@ -55,6 +56,7 @@ def test_not_ready(cluster, product_):
     cluster.delete("pod", "unserved", NAMESPACE)
 
 
+@story
 def test_chrek(cluster, product_):
     """ChReK with Dynamo: an unprivileged job is saved on one node, two pods go on on the other"""
     del product_
@@ -84,6 +86,7 @@ def check_order(watch, leases, name):
     expect(holders and holders[0].startswith("snapshot-agent/n1/"), f"a holder, seen {holders}")
 
 
+@story
 def test_signals(cluster, product_):
     """Dynamo Snapshot 1.0: status on the job before the workload ends, a lease meanwhile; two pods"""
     del product_
@@ -104,6 +107,7 @@ def test_signals(cluster, product_):
         expect(annotations_of(pod).get(CONTAINER) == running, f"{running} in {annotations_of(pod)}")
 
 
+@story
 def test_control(cluster, product_):
     """Dynamo Snapshot 1.1: two containers of a pod from one snapshot, in two versions of it"""
     models = {}
@@ -439,13 +443,11 @@ TESTS = [test_first_steps, test_not_ready, test_chrek, test_signals, test_contro
          test_ends_at_once, test_ends_meanwhile, test_refused, test_failed_capture, test_bad_requests, *STORAGE_TESTS]
 
 
-def run(cluster, report):
+def run_tests(cluster, report):
     snapshot = product.install(cluster, "snapshot")
-    for test in TESTS:
-        report.run(test, cluster, snapshot)
-    if report.failed:
+    if not report.run_all(TESTS, cluster, snapshot):
         print("# " + snapshot.logs()[-60000:].replace("\n", "\n# "))
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run))
+    sys.exit(suite.main(__doc__, run_tests))

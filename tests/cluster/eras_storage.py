@@ -11,6 +11,7 @@ import shapes
 from api import wait_until
 from product import NAMESPACE, events_of, pod_of_job, wait_event, wait_job
 from harness import expect
+from report import story
 from restores import CHECKPOINT, annotations_of, expect_restored, model_of, save
 
 
@@ -59,6 +60,7 @@ def mounting(claim_name, read_only=False, **more):
     return {"volumes": [volume], "mounts": [mount], **more}
 
 
+@story
 def test_pod_mount(cluster, product_):
     """podMount: pods mount the claim, read-only for a restore; other places are refused"""
     del product_
@@ -86,6 +88,7 @@ def test_pod_mount(cluster, product_):
     expect_restored(cluster, "in-turn", model, namespace=space)
 
 
+@story
 def test_claims(cluster, product_):
     """a claim that is there already is used; one that is not keeps the agents waiting, and says so"""
     del product_

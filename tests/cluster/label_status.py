@@ -5,14 +5,21 @@ import re
 import agent_faults
 import product
 import servers
-from harness import equal, expect
+from api import wait_until
+from harness import contains, equal, expect
 from labelled import apply, expect_states, kubectl, name_of, report_of, scale, settled, snapshot_of, with_label
+from report import story
 from servers import NAMESPACE, container_of
 
 
 def row_of(cluster, name):
-    """Cells may be empty, so they are cut where their headings begin."""
-    head, row = kubectl(cluster, "get", "autosnapshot", name).stdout.splitlines()
+    """As an account sees it that may only view its namespace. Cells may be empty, so they are cut where their
+    headings begin."""
+    apply(cluster, {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": "team"},
+                    "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
+                    "subjects": [{"kind": "User", "name": "developer"}]})
+    head, row = wait_until(lambda: kubectl(cluster, "--as=developer", "get", "autosnapshot", name, check=False).stdout,
+                           "the rights of the team").splitlines()
     starts = [found.start() for found in re.finditer(r"\S+", head)]
     return {head[start:end].strip(): row[start:end].strip() for start, end in zip(starts, [*starts[1:], None])}
 
@@ -53,16 +60,17 @@ def restart(cluster, name):
     return settled(cluster, name)
 
 
+@story
 def test_rotation(bench):
     """A rotated Secret raises no warning, and its snapshot leaves the bucket. So does a deleted AutoSnapshot"""
     cluster, store = bench.cluster, bench.store(NAMESPACE)
-    apply(cluster, server_with_secret(cluster, "rotated", "first"))
+    apply(cluster, server_with_secret(cluster, "rotated", "first-key"))
     source, = settled(cluster, "rotated")
     name = name_of(snapshot_of(cluster, source))
     expect_row(cluster, name, True, "Ready")
     first = layers_of(store, f"{name}.v1")
 
-    server_with_secret(cluster, "rotated", "second")
+    server_with_secret(cluster, "rotated", "second-key")
     source, = restart(cluster, "rotated")
     expect_states(cluster, [source], "saved")
     second = layers_of(store, f"{name}.v2")
@@ -70,11 +78,13 @@ def test_rotation(bench):
     cluster.wait_for("autosnapshot", name, lambda one: one["status"]["snapshot"].get("purgedUpTo") == 1, NAMESPACE)
     expect_gone(store, first)
     copy, = scale(cluster, "rotated", 2)
-    equal([servers.ask(cluster, copy)[key] for key in ("restored", "SERVER_KEY")], [True, "second"])
+    equal([servers.ask(cluster, copy)[key] for key in ("restored", "SERVER_KEY")], [True, "second-key"])
     cluster.wait_for("autosnapshot", name, lambda one: "restoreSeconds" in one["status"], NAMESPACE)
     row = expect_row(cluster, name, True, "Ready")
     expect(row["COLD-SEC"].isdigit() and row["RESTORE-SEC"].isdigit(), f"seconds in {row}")
-    print(f"# {row}")
+    equal([row[key] for key in ("WORKLOAD", "RESTORES", "COLD")], ["Deployment/rotated", "1", "2"])
+    expect(re.fullmatch(r"[\d.]+ [KM]iB", row["SIZE"]), f"a size in {row}")
+    contains(cluster.kubectl("--as=developer", "get", "autosnapshots", "-A", check=False).stderr, "Forbidden")
 
     kubectl(cluster, "delete", "autosnapshot", name, "--wait=false")
     snapshot_of(cluster, source, state="Pending")
@@ -83,6 +93,8 @@ def test_rotation(bench):
     later, = scale(cluster, "rotated", 3)
     equal((report_of(later)["state"], report_of(later)["version"]), ("saved", 3))
     equal(warnings_of(cluster, "rotated", name), [], "warnings")
+    shown = kubectl(cluster, "get", "pods,events,autosnapshots", "--output=json").stdout + bench.agents.logs()
+    equal([key for key in ("first-key", "second-key") if key in shown], [], "keys that are shown")
     cluster.delete("deployment", "rotated", NAMESPACE)
 
 
@@ -139,5 +151,4 @@ def test_drain(bench):
     cluster.delete("deployment", "drained", NAMESPACE)
 
 
-SHORT = [test_rotation]
-LONG = [test_trouble_and_cure, test_drain]
+TESTS = [test_rotation, test_trouble_and_cure, test_drain]

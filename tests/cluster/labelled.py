@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Deployments with the one label, what agent and operator say of them, and a client of their Service."""
-import collections
-import http.client
+"""Deployments with the one label, and what agent and operator say of them."""
 import json
-import threading
 
 import servers
 from api import wait_until
@@ -12,9 +9,8 @@ from servers import NAMESPACE
 
 LABEL = "nvidia.com/snapshot-auto"
 RESULTS = ("restored", "saved", "not-saved", "not-restored", "cold")
-PROMPT = {"prompt": "The capital of France is", "n_predict": 3, "temperature": 0, "n_probs": 3,
+PROMPT = {"prompt": "The capital of France is", "n_predict": 8, "temperature": 0, "n_probs": 3,
           "cache_prompt": False}
-Answer = collections.namedtuple("Answer", "pod key model tokens")
 
 
 def with_label(manifest, replicas=1):
@@ -82,68 +78,7 @@ def expect_cold_start(cluster, pod, code):
     expect(not servers.ask(cluster, pod)["restored"], "a cold start")
 
 
-def ask_llama(address, keys):
-    """The first of the keys that llama-server accepts, its name for the model, and its tokens."""
-    for key in keys:
-        connection = http.client.HTTPConnection(address, servers.PORT, timeout=120)
-        try:
-            connection.request("POST", "/completion", json.dumps(PROMPT), {"Authorization": f"Bearer {key}"})
-            answer = connection.getresponse()
-            status, body = answer.status, answer.read()
-        finally:
-            connection.close()
-        if status == 200:
-            found = json.loads(body)
-            return key, found["model"], json.dumps([found["content"], found["completion_probabilities"]])
-        if status != 401:
-            break
-    raise http.client.HTTPException(f"status {status}: {body[:300]}")
-
-
-class Client:
-    """Asks the ready endpoints of a Service of llama-server, one after the other, until it is closed. It has
-    to be made in the network of the cluster."""
-
-    def __init__(self, cluster, service, keys):
-        self.cluster, self.service, self.keys = cluster, service, keys
-        self.answers, self.errors = [], []
-        self.closed = threading.Event()
-        self.thread = threading.Thread(target=self.run)
-
-    def __enter__(self):
-        self.thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.closed.set()
-        self.thread.join()
-
-    def endpoints(self):
-        slices = self.cluster.list("endpointslices", NAMESPACE, f"kubernetes.io/service-name={self.service}")
-        return {one["targetRef"]["name"]: one["addresses"][0] for part in slices for one in part["endpoints"] or []
-                if one["conditions"]["ready"]}
-
-    def ask(self, pod, address):
-        try:
-            self.answers.append(Answer(pod, *ask_llama(address, self.keys)))
-        except (OSError, http.client.HTTPException) as error:
-            # Kubernetes ends a deleted pod without waiting for its clients.
-            found = self.cluster.get("pod", pod, NAMESPACE)
-            if found and "deletionTimestamp" not in found["metadata"]:
-                self.errors.append(f"{pod}: {error!r}")
-
-    def run(self):
-        asked = {}  # when last: a new endpoint is asked first
-        while not self.closed.wait(0.2):
-            endpoints = self.endpoints()
-            if endpoints:
-                pod = min(endpoints, key=lambda name: asked.get(name, -1))
-                asked[pod] = max(asked.values(), default=0) + 1
-                self.ask(pod, endpoints[pod])
-
-    def next_answers(self, pods):
-        """All answers from now on, until each of these pods has given one."""
-        first, wanted = len(self.answers) + 1, set(map(name_of, pods))  # one request may be under way
-        wait_until(lambda: self.errors or wanted <= {one.pod for one in self.answers[first:]}, "answers of all")
-        equal(self.errors, [], "errors of the client")
-        return self.answers[first:]
+def ask_llama(cluster, pod):
+    """The tokens of llama-server, and their probabilities."""
+    answer = json.loads(servers.request(cluster, pod, "/completion", PROMPT))
+    return answer["content"], answer["completion_probabilities"]

@@ -9,6 +9,7 @@ import servers
 from api import is_ready, wait_until
 from harness import contains, equal, expect
 from labelled import apply, expect_states, kubectl, log_of, name_of, settled, snapshot_of, with_label
+from report import story
 from servers import AGENT_NAMESPACE, NAMESPACE
 
 NOTICE = "nvidia.com/snapshot-auto-agent-wait"
@@ -59,6 +60,7 @@ def annotations_of(cluster, pod):
     return cluster.get("pod", name_of(pod), NAMESPACE)["metadata"]["annotations"]
 
 
+@story
 def test_new_node(bench):
     """On a node that joins, a pod waits for an agent that is 30 s late, and is restored. Without one it does not"""
     cluster, node = bench.cluster, bench.cluster.nodes["n2"]

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster without a shared volume: snapshots in a bucket or a registry, which is away at times. TAP.
 
-The name of each test ends with _s3 or _oci. With --long, all are run for both."""
+The name of each test ends with _s3 or _oci."""
 import json
 import sys
 
@@ -21,6 +21,7 @@ from dynamo_guide import apply, wait_checkpoint  # noqa: E402
 from harness import contains, equal, expect, stores  # noqa: E402
 from harness.link import Link  # noqa: E402
 from product import pod_of_job, wait_event, wait_job, wait_log  # noqa: E402
+from report import story  # noqa: E402
 from store_bench import HOME  # noqa: E402
 
 READING = ("restore", "prefetch")
@@ -70,6 +71,7 @@ def snapshots_in(bench):
     return {tag.rpartition(".")[0] for tag in bench.store().versions()}
 
 
+@story
 def test_job(bench):
     """A Job is saved on one node and restored on the other, the second time from its cache"""
     snapshot = save(bench, "first")
@@ -252,37 +254,25 @@ def test_mirror(bench):
 
 
 # The last ones install the chart again, with servers of their own.
-SHORT = {"s3": [test_job, test_graph, test_store_is_away, test_no_secrets]}
-ALL = [test_job, test_namespaces, test_graph, test_store_is_away, test_variables, test_rotation, test_retention,
-       test_no_secrets, test_store_goes_away]
-LONG = {"s3": ALL, "oci": [*ALL, test_mirror]}
+TESTS = [test_job, test_namespaces, test_graph, test_store_is_away, test_variables, test_rotation, test_retention,
+         test_no_secrets, test_store_goes_away]
 
 
 def run_kind(cluster, report, kind, tests):
-    tests = [test for test in tests if report.wants(f"{test.__name__}_{kind}")]
-    if not tests:
+    if not any(report.wants(test, kind) for test in tests):
         return
     with store_bench.new_server(kind, tls=True, **({"htpasswd": True} if kind == "oci" else {})) as server:
         bench = store_bench.Bench(cluster, kind, server)
         bench.install()
-        for test in tests:
-            report.run(test, bench, variant=kind)
-        if report.failed:
+        if not report.run_all(tests, bench, variant=kind):
             print("# " + bench.agents.logs()[-20000:].replace("\n", "\n# "))
 
 
-def main():
-    long = "--long" in sys.argv
-    if long:
-        sys.argv.remove("--long")
-
-    def run(cluster, report):
-        with store_bench.network_of(cluster):
-            for kind, tests in (LONG if long else SHORT).items():
-                run_kind(cluster, report, kind, tests)
-
-    return suite.main(__doc__, run)
+def run_tests(cluster, report):
+    with store_bench.network_of(cluster):
+        run_kind(cluster, report, "s3", TESTS)
+        run_kind(cluster, report, "oci", [*TESTS, test_mirror])
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(suite.main(__doc__, run_tests))

@@ -1,13 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Stock Deployments with one label, in a cluster that has a bucket and no volume for snapshots. TAP.
-
-With --long, all tests are run."""
+"""Stock Deployments with one label, in a cluster that has a bucket and no volume for snapshots. TAP."""
 import contextlib
 import itertools
 import json
 import os
-import re
 import shutil
 import signal
 import sys
@@ -16,6 +13,7 @@ sys.dont_write_bytecode = True
 import servers  # noqa: E402  (before all that it makes to be found)
 import agent_faults  # noqa: E402
 import container_hooks  # noqa: E402
+import driver  # noqa: E402
 import label_status  # noqa: E402
 import labelled  # noqa: E402
 import new_node  # noqa: E402
@@ -26,15 +24,16 @@ import server_images  # noqa: E402
 import store_bench  # noqa: E402
 import store_outages  # noqa: E402
 import suite  # noqa: E402
+import upgrade  # noqa: E402
 import webhook  # noqa: E402
 from api import is_ready, wait_until  # noqa: E402
 from harness import contains, equal, expect  # noqa: E402
 from labelled import apply, expect_states, kubectl, log_of, name_of, report_of, scale, settled  # noqa: E402
 from labelled import snapshot_of, state_of, with_label  # noqa: E402
+from report import story  # noqa: E402
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of  # noqa: E402
 from watch import Watch  # noqa: E402
 
-KEYS = ["the-first-key-of-llm", "the-second-key-of-llm"]
 LOADING = "loading model"
 
 
@@ -68,110 +67,6 @@ def deployed(cluster, manifest):
         cluster.delete("deployment", name_of(manifest), NAMESPACE)
 
 
-def secret_with(key):
-    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "llm"}, "stringData": {"key": key}}
-
-
-def llama_with_key(cluster):
-    made = with_label(servers.llama_deployment(cluster, "llm"))
-    container_of(made)["args"] += ["--alias", "one"]
-    container_of(made)["env"] = [{"name": "LLAMA_API_KEY",
-                                  "valueFrom": {"secretKeyRef": {"name": "llm", "key": "key"}}}]
-    spec_of(made)["topologySpreadConstraints"] = [{
-        "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
-        "labelSelector": made["spec"]["selector"], "matchLabelKeys": ["pod-template-hash"]}]
-    return made
-
-
-def table_of_team(cluster):
-    """The rows of `kubectl get autosnapshots` by their names, for an account that may only view its namespace."""
-    apply(cluster, {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": "team"},
-                    "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
-                    "subjects": [{"kind": "User", "name": "developer"}]})
-    text = wait_until(lambda: kubectl(cluster, "--as=developer", "get", "autosnapshots", check=False).stdout,
-                      "the rights of the team")
-    contains(cluster.kubectl("--as=developer", "get", "autosnapshots", "-A", check=False).stderr, "Forbidden")
-    head, *rows = (re.split(r"  +", line) for line in text.splitlines())
-    return {row[0]: dict(zip(head, row)) for row in rows}
-
-
-def print_seconds(what, pods):
-    print(f"# {what}: Ready after {sorted(round(servers.seconds_until_ready(pod)) for pod in pods)} s", flush=True)
-
-
-def save_first(cluster, manifest):
-    with Watch(cluster, "pods", NAMESPACE) as watch:
-        apply(cluster, manifest)
-        source, = settled(cluster, "llm")
-        watch.wait(name_of(source), lambda _, pod: is_ready(pod), "the watch")
-        states = {state_of(pod) for _, pod in watch.of(name_of(source)) if is_ready(pod)}
-    expect_states(cluster, [source], "saved")
-    expect(states <= {"saving", "saved"}, f"a source that is not Ready before its checkpoint, seen {states}")
-    contains(log_of(cluster, source), LOADING)
-    snapshot_of(cluster, source, state="Ready")
-    return source
-
-
-def expect_copies(cluster, pods):
-    expect_states(cluster, pods, *["restored"] * len(pods))
-    for pod in pods:
-        expect(LOADING not in log_of(cluster, pod), f"no cold start of {name_of(pod)}")
-
-
-def expect_rollout(cluster, client, key, model):
-    """One new pod is saved, later ones are restored, and all have the new configuration."""
-    pods = settled(cluster, "llm")
-    equal([state_of(pod) for pod in pods].count("saved"), 1, f"sources in {list(map(report_of, pods))}")
-    snapshot_of(cluster, pods[0], state="Ready")
-    copy, = scale(cluster, "llm", len(pods) + 1)
-    expect_copies(cluster, [copy])
-    equal({(one.key, one.model) for one in client.next_answers([*pods, copy])}, {(key, model)})
-    print(f"# a rollout: {sorted(map(state_of, pods))}")
-    return copy
-
-
-def test_llama(bench):
-    """llama-server is saved once and restored five times. A new argument and a new Secret give new snapshots"""
-    cluster = bench.cluster
-    manifest = llama_with_key(cluster)
-    apply(cluster, secret_with(KEYS[0]), {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "llm"}, "spec": {
-        "selector": {"app": "llm"}, "ports": [{"port": servers.PORT}]}})
-    with labelled.Client(cluster, "llm", KEYS) as client, contextlib.ExitStack() as stack:
-        stack.callback(cluster.delete, "deployment", "llm", NAMESPACE)
-        source = save_first(cluster, manifest)
-        copies = scale(cluster, "llm", 6)
-        equal(len(copies), 5, "new pods")
-        expect_copies(cluster, copies)
-        equal({pod["spec"]["nodeName"] for pod in copies}, {"n1", "n2"})
-        equal({(one.key, one.model) for one in client.next_answers([source, *copies])}, {(KEYS[0], "one")})
-        print_seconds("the source", [source])
-        print_seconds("five copies at once", copies)
-        first = name_of(snapshot_of(cluster, source, restores=5))
-        equal(bench.store(NAMESPACE).versions(), [f"{first}.v1"], "the bucket")
-        equal(cluster.list("pvc", AGENT_NAMESPACE), [], "claims")
-        row = table_of_team(cluster)[first]
-        equal([row[key] for key in ("STATE", "WORKLOAD", "RESTORES", "COLD")], ["Ready", "Deployment/llm", "5", "1"])
-        expect(re.fullmatch(r"[\d.]+ MiB", row["SIZE"]), f"a size in {row}")
-
-        container_of(manifest)["args"][-1] = "two"
-        manifest["spec"]["replicas"] = 3
-        apply(cluster, manifest)
-        second = report_of(expect_rollout(cluster, client, KEYS[0], "two"))["id"]
-        expect(second != first, "another id")
-
-        apply(cluster, secret_with(KEYS[1]))
-        kubectl(cluster, "rollout", "restart", "deployment/llm")
-        copy = expect_rollout(cluster, client, KEYS[1], "two")
-        equal((report_of(copy)["id"], report_of(copy)["version"]), (second, 2))
-        print_seconds("one copy", [copy])
-    equal(client.errors, [], "errors of the client")
-    equal(len({one.tokens for one in client.answers}), 1, "different answers")
-    contains(client.answers[0].tokens, "Paris")
-    print(f"# the client has got {len(client.answers)} answers")
-    shown = kubectl(cluster, "get", "pods,events,autosnapshots", "--output=json").stdout + bench.agents.logs()
-    equal([key for key in KEYS if key in shown], [], "keys that are shown")
-
-
 def change_weights(file):
     """Keeps size, inode and time, so that only its contents differ."""
     before = file.stat()
@@ -181,6 +76,7 @@ def change_weights(file):
     os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
+@story
 def test_other_weights(bench):
     """A model with other weights, of the same size and time, is refused. The pod starts cold and is saved"""
     cluster = bench.cluster
@@ -198,6 +94,13 @@ def test_other_weights(bench):
         contains(report_of(later)["whyOutdated"]["message"], "/models/model.gguf")
 
 
+def first_ready(watch, pod):
+    """The pod as it was when it became Ready."""
+    watch.wait(name_of(pod), lambda _, one: is_ready(one), "the watch")
+    return next(one for _, one in watch.of(name_of(pod)) if is_ready(one))
+
+
+@story
 def test_canary(bench):
     """A copy with other answers is never Ready, and its container starts cold. Three of them retire the snapshot"""
     cluster = bench.cluster
@@ -210,19 +113,20 @@ def test_canary(bench):
     servers.spec_of(manifest)["volumes"] = [{"name": "model", "persistentVolumeClaim": {"claimName": "changed-model"}}]
     container_of(manifest)["volumeMounts"] = [{"name": "model", "mountPath": "/models", "readOnly": True}]
     container_of(manifest)["args"] += ["--test-reread", "/models/weights"]
-    with deployed(cluster, manifest):
+    with Watch(cluster, "pods", NAMESPACE) as watch, deployed(cluster, manifest):
         source, = settled(cluster, "changed")
+        expect(state_of(first_ready(watch, source)) in ("saving", "saved"), "no traffic before the checkpoint")
         snapshot_of(cluster, source, state="Ready")
         right = completion_of(cluster, source)
         scale(cluster, "changed", 0)
         weights.write_bytes(b"WEIGHTS!" * 512)
-        with Watch(cluster, "pods", NAMESPACE) as watch:
-            pods = scale(cluster, "changed", 3)
-            for pod in pods:
-                watch.wait(name_of(pod), lambda _, one: is_ready(one), "the watch")
-                first = next(one for _, one in watch.of(name_of(pod)) if is_ready(one))
-                equal((state_of(first), report_of(first)["problem"]["code"]), ("not-restored", "canary-differs"))
-                contains(log_of(cluster, pod).partition("[canary-differs]")[2], f"serving {servers.PORT}")
+        pods = scale(cluster, "changed", 3)
+        for pod in pods:
+            first = first_ready(watch, pod)
+            equal((state_of(first), report_of(first)["problem"]["code"]), ("not-restored", "canary-differs"))
+            # In any order: the runtime copies standard error and standard output to the log side by side.
+            for part in ("[canary-differs]", f"serving {servers.PORT}\n"):
+                product.wait_log(cluster, name_of(pod), part, NAMESPACE)
         expect(completion_of(cluster, pods[0]) != right, "the weights to matter")
         product.wait_event(cluster, report_of(source)["id"], "Unusable", NAMESPACE)
         snapshot_of(cluster, source, restores=0, coldStarts=4, reason="canary-differs")
@@ -360,13 +264,14 @@ def test_stateful_set(bench):
     cluster.delete("statefulset", "set", NAMESPACE)
 
 
+@story
 def test_driver(bench):
     """Another build of the driver gives another snapshot"""
     cluster = bench.cluster
-    install(bench)
-    with deployed(cluster, cuda_server(cluster, "driver", node="n2")):
+    with deployed(cluster, cuda_server(cluster, "driver", node="n2")), contextlib.ExitStack() as stack:
         before = snapshot_of(cluster, settled(cluster, "driver")[0], state="Ready")
         scale(cluster, "driver", 0)
+        stack.callback(cluster.nodes["n2"].set_driver, driver.DEFAULT_BUILD)
         cluster.nodes["n2"].set_driver("580.178.01")
         scale(cluster, "driver", 1)
         after = snapshot_of(cluster, expect_source_and_copy(cluster, "driver"))
@@ -375,6 +280,7 @@ def test_driver(bench):
         expect(name_of(after) != name_of(before), "another id")
 
 
+@story
 def test_examples(bench):
     """The manifests of the engines in examples/ are valid, and their pods get the gate"""
     for engine in ("llama.cpp", "vllm", "sglang"):
@@ -392,11 +298,13 @@ def admission_objects(cluster):
     return cluster.kubectl("get", "mutatingwebhookconfigurations,mutatingadmissionpolicies", "--output=name").stdout
 
 
+@story
 def test_webhook_shapes(bench):
     """The webhook prepares pods as `shape --auto` does"""
     expect_same_pods(bench.cluster)
 
 
+@story
 def test_policy(bench):
     """When the cluster has policies, an upgrade replaces the webhook with one, which prepares the same pods"""
     bench.cluster.enable_policies()
@@ -511,8 +419,9 @@ def test_model(bench):
         saved, weights = report_of(source)["bytes"], (folder / "model.gguf").stat().st_size
         expect(saved < weights / 2, f"far less than the {weights} bytes of the model, seen {saved}")
         copy, = scale(cluster, "referred", 2)
-        expect_copies(cluster, [copy])
-        equal(*(labelled.ask_llama(pod["status"]["podIP"], [""]) for pod in (copy, source)))
+        expect_states(cluster, [copy], "restored")
+        equal([LOADING in log_of(cluster, pod) for pod in (source, copy)], [True, False], "cold starts")
+        equal(*(labelled.ask_llama(cluster, pod) for pod in (copy, source)))
         print(f"# the snapshot has {saved} bytes, and the model {weights}")
         scale(cluster, "referred", 0)
         change_weights(folder / "model.gguf")
@@ -525,6 +434,7 @@ def test_model(bench):
         equal((state_of(pod), report_of(pod)["problem"]["code"]), ("not-saved", "model-path"))
 
 
+@story
 def test_container_hooks(bench):
     """checkpointReadinessProbe and lifecycle.postRestore, of a SnapshotJob and of a stock pod's PodSnapshot"""
     bench.cluster.enable_policies()
@@ -532,41 +442,27 @@ def test_container_hooks(bench):
     container_hooks.check_all(bench.cluster)
 
 
-SHORT = [*real_vllm.SHORT, test_other_weights, test_canary, test_examples, test_webhook_shapes,
-         new_node.test_new_node, *label_status.SHORT]
-# The last ones change the chart's values.
-LONG = [test_llama, *SHORT, test_at_once, test_static_command, test_stateful_set,
-        test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.LONG,
-        test_keys, test_model, test_removal, test_shape]
-SHORT += store_outages.SHORT
-LONG += store_outages.LONG
-SHORT += webhook.SHORT
-LONG += webhook.LONG
-# After these, the cluster has policies instead of the webhook, and then nodes of different classes.
-SHORT_END = [test_policy]
-LONG_END = [*SHORT_END, test_container_hooks, test_driver]
+# The upgrade needs a cluster without the chart. From test_keys on, tests change the chart's values, and from
+# test_policy on, the cluster has policies instead of the webhook.
+TESTS = [upgrade.test_upgrade, *real_vllm.TESTS, test_other_weights, test_canary, test_examples,
+         test_webhook_shapes, new_node.test_new_node, test_at_once, test_static_command, test_stateful_set,
+         test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.TESTS, test_driver,
+         test_keys, test_model, test_removal, test_shape, *store_outages.TESTS, *webhook.TESTS, test_policy,
+         test_container_hooks]
 
 
-def main():
-    long = "--long" in sys.argv
-    if long:
-        sys.argv.remove("--long")
-
-    def run(cluster, report):
-        for image in (server_images.LLAMA, server_images.CUDA, server_images.VLLM):
-            cluster.load(image)
-        servers.model_folder(cluster)  # may have to be fetched, which the network of the cluster can't
-        with store_bench.network_of(cluster), store_bench.new_server("s3", tls=True) as server:
-            bench = store_bench.Bench(cluster, "s3", server)
-            cluster.namespace(NAMESPACE)
-            install(bench)
-            for test in LONG + LONG_END if long else SHORT + SHORT_END:
-                report.run(test, bench)
-            if report.failed:
-                print("# " + bench.agents.logs()[-20000:].replace("\n", "\n# "))
-
-    return suite.main(__doc__, run)
+def run_tests(cluster, report):
+    for image in (server_images.LLAMA, server_images.CUDA, server_images.VLLM):
+        cluster.load(image)
+    servers.model_folder(cluster)  # may have to be fetched, which the network of the cluster can't
+    with store_bench.network_of(cluster), store_bench.new_server("s3", tls=True) as server:
+        bench = store_bench.Bench(cluster, "s3", server)
+        cluster.namespace(NAMESPACE)
+        report.run(TESTS[0], bench)
+        install(bench)
+        if not report.run_all(TESTS[1:], bench):
+            print("# " + bench.agents.logs()[-20000:].replace("\n", "\n# "))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(suite.main(__doc__, run_tests))

@@ -19,9 +19,6 @@ from api import wait_until  # noqa: E402
 from harness import contains, equal, expect, manual  # noqa: E402
 from servers import NAMESPACE  # noqa: E402
 
-PROMPT = {"prompt": "The capital of France is", "n_predict": 8, "temperature": 0, "n_probs": 3,
-          "cache_prompt": False}
-
 
 def start_cold(cluster, manifest):
     cluster.apply(json.dumps(servers.on_node(manifest, "n1")), NAMESPACE)
@@ -55,11 +52,6 @@ def move_cuda_server(cluster, name, image, *options):
     return pod
 
 
-def completion(cluster, pod):
-    answer = json.loads(servers.request(cluster, pod, "/completion", PROMPT))
-    return answer["content"], answer["completion_probabilities"]
-
-
 def test_cuda_server(cluster):
     """a CUDA server answers the same on another node, with another GPU"""
     move_cuda_server(cluster, "cuda", server_images.CUDA)
@@ -70,11 +62,11 @@ def test_llama_server(cluster):
     """llama-server gives the same tokens and probabilities on another node, without loading its model"""
     manifest = servers.llama_deployment(cluster, "llama")
     first = start_cold(cluster, manifest)
-    cold = completion(cluster, first)
+    cold = labelled.ask_llama(cluster, first)
     contains(cold[0], "Paris")
     contains(cluster.logs(first["metadata"]["name"], NAMESPACE), "loading model")
     pod = move(cluster, manifest, "llama-server")
-    equal(completion(cluster, pod), cold)
+    equal(labelled.ask_llama(cluster, pod), cold)
     log = product.wait_log(cluster, pod["metadata"]["name"], "stop processing", NAMESPACE)
     expect("loading model" not in log, f"no cold start, seen {log}")
     cluster.delete("deployment", "llama", NAMESPACE)
@@ -137,9 +129,7 @@ TESTS = [test_cuda_server, test_llama_server, test_layers, test_own_preload, tes
 
 def run(cluster, report):
     agents = servers.install(cluster, **{"auto.enabled": "true"})
-    for test in TESTS:
-        report.run(test, cluster)
-    if report.failed:
+    if not report.run_all(TESTS, cluster):
         print("# " + agents.logs()[-20000:].replace("\n", "\n# "))
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """examples/vllm/deployment.yaml with the real vLLM, on the processor (tests/engines/cpu)."""
+import contextlib
 import http.client
 import json
 import threading
@@ -12,6 +13,7 @@ import server_images
 from api import connect_inside, wait_until
 from harness import contains, equal, expect, stores
 from labelled import apply, expect_states, kubectl, log_of, name_of, scale, settled, snapshot_of, state_of
+from report import story
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of
 
 NAME, PORT = "qwen", 8000
@@ -38,6 +40,16 @@ def example(cluster):
     spec["securityContext"] = spec_of(restricted)["securityContext"]
     container["securityContext"] = container_of(restricted)["securityContext"]
     return deployment, service
+
+
+@contextlib.contextmanager
+def deployed_example(cluster):
+    deployment, service = example(cluster)
+    try:
+        apply(cluster, deployment, service)
+        yield deployment
+    finally:
+        kubectl(cluster, "delete", "deployment,service", NAME, "--ignore-not-found")
 
 
 def request(cluster, address, path, body=None):
@@ -119,20 +131,38 @@ def expect_one_cold_start(cluster, client, pods, length):
     print(f"# Ready after {sorted((round(servers.seconds_until_ready(pod)), state_of(pod)) for pod in pods)}")
 
 
+@story
 def test_vllm(bench):
-    """The example's vLLM is saved once and restored twice, also after a new argument. A client loses no request"""
+    """The example's vLLM is saved with its label, and a pod on the other node gives the same answer from the bucket"""
     cluster = bench.cluster
-    deployment, service = example(cluster)
-    try:
-        apply(cluster, deployment, service)
+    with deployed_example(cluster):
         source, = settled(cluster, NAME, START_SECONDS)
         expect_states(cluster, [source], "saved")
+        contains(log_of(cluster, source), LOADING)
         contains(log_of(cluster, source).partition("POST /checkpoint/prepare")[2], "POST /checkpoint/restore")
         contains((servers.process_of(cluster, source, "python3.13") / "environ").read_text(), "VLLM_NO_USAGE_STATS=1")
-        first = name_of(snapshot_of(cluster, source, state="Ready"))
-        expect(f"{first}.v1" in bench.store(NAMESPACE).versions(), "the snapshot in the bucket")
+        name = name_of(snapshot_of(cluster, source, state="Ready"))
+        expect(f"{name}.v1" in bench.store(NAMESPACE).versions(), "the snapshot in the bucket")
         equal(cluster.list("pvc", AGENT_NAMESPACE), [], "claims for snapshots")
+        right = completion(cluster, source["status"]["podIP"])
+        contains(right, " Paris.")
 
+        cluster.kubectl("cordon", source["spec"]["nodeName"])
+        try:
+            copy, = scale(cluster, NAME, 2, START_SECONDS)
+        finally:
+            cluster.kubectl("uncordon", source["spec"]["nodeName"])
+        expect_states(cluster, [copy], "restored")
+        expect(LOADING not in log_of(cluster, copy), "no cold start")
+        equal(completion(cluster, copy["status"]["podIP"]), right)
+
+
+def test_vllm_rollout(bench):
+    """The example's vLLM is saved once and restored twice, also after a new argument. A client loses no request"""
+    cluster = bench.cluster
+    with deployed_example(cluster) as deployment:
+        source, = settled(cluster, NAME, START_SECONDS)
+        first = name_of(snapshot_of(cluster, source, state="Ready"))
         with Client(cluster) as client:
             pods = [source, *scale(cluster, NAME, 3, START_SECONDS)]
             equal({pod["spec"]["nodeName"] for pod in pods}, {"n1", "n2"})
@@ -147,12 +177,10 @@ def test_vllm(bench):
             expect(second != first, "another snapshot")
             for pod in pods:
                 cluster.wait_gone("pod", name_of(pod), NAMESPACE)
-    finally:
-        kubectl(cluster, "delete", "deployment,service", NAME, "--ignore-not-found")
     equal(client.errors, [], f"errors in {client.count} requests")
     equal(len(client.answers), 1, f"different answers in {client.answers}")
     contains(client.answers.pop(), " Paris.")
     print(f"# the client has sent {client.count} requests")
 
 
-SHORT = [test_vllm]
+TESTS = [test_vllm, test_vllm_rollout]

@@ -3,18 +3,40 @@
 so the suites run them in their order."""
 import harness
 
+STORIES, DEPTH = "stories", "depth"
+
+
+def story(test):
+    """A test of `make test` (stories.py). Those without a mark are in `make test-long`."""
+    test.tiers = {STORIES}
+    return test
+
+
+def shared_story(test):
+    """A story that `make test-long` runs, too, because its tests need what this one leaves."""
+    test.tiers = {STORIES, DEPTH}
+    return test
+
 
 class Report(harness.Report):
-    """wanted: words, one of which is in the names of the tests that run; none: all run."""
+    """words: one of them is in the name of each test that runs. Without any, those of the tier run."""
 
-    def __init__(self, wanted):
+    def __init__(self, words, tier=DEPTH):
         super().__init__()
-        self.wanted = wanted
+        self.words, self.tier = words, tier
 
-    def wants(self, name):
-        return not self.wanted or any(word in name for word in self.wanted)
+    def wants(self, test, variant=None):
+        if not self.words:
+            return self.tier in getattr(test, "tiers", {DEPTH})
+        name = f"{test.__name__}_{variant}" if variant else test.__name__
+        return any(word in name for word in self.words)
 
     def run(self, function, *arguments, variant=None):
-        """variant: of a test that is run several times; its name ends with it."""
-        if self.wants(f"{function.__name__}_{variant}" if variant else function.__name__):
-            super().run(f"{variant}: {function.__doc__}" if variant else function.__doc__, function, *arguments)
+        """variant: of a test that is run several times; its name ends with it. Returns whether it has not failed."""
+        title = f"{variant}: {function.__doc__}" if variant else function.__doc__
+        return not self.wants(function, variant) or super().run(title, function, *arguments)
+
+    def run_all(self, tests, *arguments, variant=None):
+        """Returns whether none has failed."""
+        results = [self.run(test, *arguments, variant=variant) for test in tests]
+        return all(results)

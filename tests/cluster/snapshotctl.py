@@ -23,6 +23,7 @@ import suite  # noqa: E402
 from api import wait_until  # noqa: E402
 from product import NAMESPACE, pod_of_job, wait_log  # noqa: E402
 from harness import expect, manual  # noqa: E402
+from report import story  # noqa: E402
 from restores import TRACED, expect_cold, expect_restored, model_of  # noqa: E402
 from load import Load  # noqa: E402
 from watch import Watch  # noqa: E402
@@ -75,6 +76,7 @@ def pod(name, command=shapes.PROGRAM, image=shapes.CHECKPOINT_IMAGE, env=None, *
             "spec": {"terminationGracePeriodSeconds": 2, "containers": [container], **more}}
 
 
+@story
 def test_both(cluster):
     """checkpoint and restore of a pod: what is printed, and the program goes on on the other node"""
     said = succeed(cluster, "checkpoint", "--manifest", "-", manifest=pod("web", nodeName="n1"))
@@ -323,6 +325,7 @@ def test_admission(cluster):
     cluster.delete("statefulset", "named", NAMESPACE)
 
 
+@story
 def test_standby(cluster):
     """a pod that waits is told later which snapshot it gets; one that does not fit is refused"""
     said = succeed(cluster, "checkpoint", "-f", "-", "--checkpoint-id", "later", manifest=pod("later"))
@@ -398,13 +401,11 @@ def has_user_namespaces(cluster):
     return cluster.options["containerd"] >= "2" and "mountExtensions" in features
 
 
-def run_all(cluster, report):
+def run_tests(cluster, report):
     snapshot = product.install(cluster, "snapshot")
-    for test in TESTS + [test_user_namespace] * has_user_namespaces(cluster):
-        report.run(test, cluster)
-    if report.failed:
+    if not report.run_all(TESTS + [test_user_namespace] * has_user_namespaces(cluster), cluster):
         print("# " + snapshot.logs()[-6000:].replace("\n", "\n# "))
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run_all, policies=True))
+    sys.exit(suite.main(__doc__, run_tests, policies=True))

@@ -14,6 +14,7 @@ import machine  # noqa: E402
 import suite  # noqa: E402
 from product import NAMESPACE, events_of, pod_of_job, settle, wait_event, wait_job, wait_log  # noqa: E402
 from harness import expect  # noqa: E402
+from report import shared_story, story  # noqa: E402
 from trouble import kill, operations  # noqa: E402
 
 DOCUMENTS = pathlib.Path(__file__).parent / "documents"
@@ -58,6 +59,7 @@ def create_job(cluster, text):
     return pod_of_job(cluster, re.search(r"name: (checkpoint-[\w-]+)", text)[1])
 
 
+@story
 def test_as_printed(cluster, chrek):
     """the job is saved and ends, the pod goes on with what the job had in memory"""
     source = create_job(cluster, document("job"))
@@ -72,6 +74,7 @@ def test_as_printed(cluster, chrek):
     expect("loaded" not in log.split("running")[0].rpartition("\n")[2], "no cold start")
 
 
+@story
 def test_status(cluster, chrek):
     """the signal of a pod's end reaches the restored program, and its status is the pod's"""
     del chrek
@@ -87,15 +90,7 @@ def unprivileged(text):
     return re.sub(r" +securityContext:\n +privileged: true\n +capabilities:\n +add: .*\n", "", text)
 
 
-def test_too_few_rights(cluster, chrek):
-    """a pod with fewer rights than the job had is refused with the reason, and starts cold"""
-    del chrek
-    cluster.apply(unprivileged(renamed("restore", "few", HASH)), NAMESPACE)
-    log = wait_log(cluster, f"{RESTORED}-few", "running ")
-    expect("target-privileges" in log, f"the reason in {log!r}")
-    expect("target-privileges" in wait_event(cluster, f"{RESTORED}-few", "RestoreFailed"), "an event")
-
-
+@shared_story
 def test_from_outside(cluster, chrek):
     """a job and two pods without any privilege: saved, and restored at once by agents of two nodes"""
     del chrek
@@ -115,6 +110,7 @@ def test_from_outside(cluster, chrek):
         product.condition_of(one, "nvidia.com/Restored") or {}).get("status") == "True", NAMESPACE)
 
 
+@story
 def test_no_snapshot(cluster, chrek):
     """without a snapshot the pod starts cold, and says why"""
     del chrek
@@ -139,15 +135,6 @@ def test_damaged(cluster, chrek):
         expect("Falling back to cold start" in log, f"the words in {log!r}")
     message = wait_event(cluster, f"{RESTORED}-dam-out", "RestoreFailed")
     expect("snapshot-" in message, f"a code in {message!r}")
-
-
-def test_refused_storage(cluster, chrek):
-    """a job that wants storage of another kind is told so, and goes on unharmed"""
-    del chrek
-    source = create_job(cluster, renamed("job", "s3", "wants-s3", **{'"pvc"': '"s3"'}))
-    message = wait_event(cluster, source, "SnapshotRequestInvalid")
-    expect("pod-storage" in message and "s3" in message, f"the reason in {message!r}")
-    cluster.delete("job", f"{JOB}-s3", NAMESPACE)
 
 
 def test_deleted_in_the_middle(cluster, chrek):
@@ -210,6 +197,7 @@ def test_api_server_away(cluster, chrek):
         found, "nvidia.com/Checkpointed") or {}).get("status") == "True", NAMESPACE, 90)
 
 
+@story
 def test_metrics(cluster, chrek):
     """the agent's pages tell health and what was done"""
     expect(json.loads(chrek.page("n1", "/health")) == {"status": "healthy", "node_name": "n1"},
@@ -219,19 +207,16 @@ def test_metrics(cluster, chrek):
     expect("stasis_phase_seconds_sum" in text, "phases")
 
 
-TESTS = [test_as_printed, test_status, test_too_few_rights, test_from_outside, test_no_snapshot, test_damaged,
-         test_refused_storage, test_deleted_in_the_middle, test_metrics, test_operation_killed,
-         test_agent_replaced, test_api_server_away]
+TESTS = [test_as_printed, test_status, test_from_outside, test_no_snapshot, test_damaged, test_deleted_in_the_middle,
+         test_metrics, test_operation_killed, test_agent_replaced, test_api_server_away]
 
 
-def run(cluster, report):
+def run_tests(cluster, report):
     chrek = product.install(cluster)
-    for test in TESTS:
-        report.run(test, cluster, chrek)
-    if report.failed:
+    if not report.run_all(TESTS, cluster, chrek):
         print("# " + chrek.logs()[-6000:].replace("\n", "\n# "))
         print(f"# {[events_of(cluster, pod['metadata']['name']) for pod in cluster.list('pods', NAMESPACE)]}"[:4000])
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run))
+    sys.exit(suite.main(__doc__, run_tests))

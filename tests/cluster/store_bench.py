@@ -75,13 +75,14 @@ class Bench:
     def apply(self, thing):
         self.cluster.apply(json.dumps({"apiVersion": "v1", **thing}), HOME)
 
-    def install(self, via=None, features=None, **storage):
-        """via: what stands in front of the server. features: values instead of FEATURES. storage: further ones."""
+    def install(self, via=None, features=None, chart=product.SOURCE / "charts/snapshot", variables=None, **storage):
+        """via: what stands in front of the server. features: values instead of FEATURES. variables: more
+        for agent and operator. storage: further values."""
         self.url = self.server.store(self.prefix, via).url
         self.set_secret((via or self.server).host)
         self.apply({"kind": "ConfigMap", "metadata": {"name": "authority"},
                     "data": {"ca.crt": stores.authority()[0].read_text()}})
-        variables = {**NO_CLOUD, "STASIS_STORE_TIMEOUT": str(STALL_SECONDS)}
+        variables = {**NO_CLOUD, "STASIS_STORE_TIMEOUT": str(STALL_SECONDS), **(variables or {})}
         values = self.cluster.directory / "store-values.json"
         values.write_text(json.dumps({
             "storage": {"type": self.kind, "env": [{"name": key, "value": value} for key, value in variables.items()],
@@ -90,8 +91,7 @@ class Bench:
             "daemonset": {"image": {"tag": "test"}}, "runtime": {"storageDir": "/var/lib/containerd"},
             "rbac": {"namespaceRestricted": False}, "config": {"restore": {"storeTimeoutSeconds": STALL_SECONDS}},
             **(features or FEATURES)}))
-        self.cluster.helm("upgrade", "--install", "snapshot", product.SOURCE / "charts/snapshot", "--namespace", HOME,
-                          "--values", values)
+        self.cluster.helm("upgrade", "--install", "snapshot", chart, "--namespace", HOME, "--values", values)
         for name in ("daemonset/snapshot-agent", "deployment/snapshot-operator"):
             self.cluster.kubectl("rollout", "status", name, "--namespace", HOME, "--timeout=280s", timeout=300)
         self.agents = product.Product(self.cluster, "snapshot-agent", HOME).wait()

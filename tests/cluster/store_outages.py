@@ -15,6 +15,7 @@ from api import wait_until
 from harness import contains, equal, expect
 from harness.link import Link
 from labelled import apply, expect_states, name_of, report_of, scale, settled, snapshot_of, with_label
+from report import story
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of
 
 OUTAGE_SECONDS = 5
@@ -106,6 +107,7 @@ def site_beside(bench):
         yield Site(own, link, stack)
 
 
+@story
 def test_short_outage(bench):
     """The store is away for 5 s during a scale-up: no pod starts cold. A node with the snapshot needs no store"""
     with site_beside(bench) as site:
@@ -207,5 +209,4 @@ def test_pull(bench):
         check_short_pull(site)
 
 
-SHORT = [test_short_outage]
-LONG = [*SHORT, test_long_outage, test_pull]
+TESTS = [test_short_outage, test_long_outage, test_pull]

@@ -4,19 +4,19 @@ import argparse
 
 import bed
 import product
-from report import Report
+from report import DEPTH, Report
 
 
-def main(about, run, policies=False):
+def main(about, run, policies=False, tier=DEPTH):
     """run(cluster, report) with the product's images loaded; returns the status to end with. policies: the
-    cluster needs MutatingAdmissionPolicy."""
+    cluster needs MutatingAdmissionPolicy. tier: the tests that run if the command line names none."""
     parser = argparse.ArgumentParser(description=about.splitlines()[0])
     parser.add_argument("--containerd", default="1.6")
     parser.add_argument("--images", help="a folder for images, to build them once for one source")
     parser.add_argument("--attach", help="a cluster that is up, and stays")
     parser.add_argument("tests", nargs="*", help="words in their names")
     arguments = parser.parse_args()
-    report = Report(arguments.tests)
+    report = Report(arguments.tests, tier)
     try:
         with product.images(arguments.images) as images:
             if arguments.attach:

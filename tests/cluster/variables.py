@@ -11,6 +11,7 @@ import product  # noqa: E402
 import suite  # noqa: E402
 from product import NAMESPACE, events_of, pod_of_job, wait_event, wait_job, wait_log  # noqa: E402
 from harness import expect  # noqa: E402
+from report import shared_story, story  # noqa: E402
 from restores import damage, model_of  # noqa: E402
 from standalone import JOB, RESTORED, renamed, unprivileged  # noqa: E402
 
@@ -74,7 +75,7 @@ def inside(cluster, name, *command, check=True):
     return cluster.exec(f"{RESTORED}-{name}", *command, namespace=NAMESPACE, check=check).stdout
 
 
-class Story:
+class Shared:
     """What later tests need of the first one."""
 
     def __init__(self, cluster, chrek):
@@ -83,26 +84,27 @@ class Story:
         self.model = None
 
 
-def test_job_variables(story):
+@shared_story
+def test_job_variables(shared):
     """a job with all five: ready file and signal file at places of its own; hash, location, type"""
-    cluster = story.cluster
+    cluster = shared.cluster
     start(cluster, job("five", DYN_CHECKPOINT_READY_FILE="/tmp/other-ready"))
     source = source_of(cluster, "five")
     wait_job(cluster, f"{JOB}-five")
     log = wait_log(cluster, source, "saved; the job is done")
-    story.model = model_of(log)
+    shared.model = model_of(log)
     expect("waiting for /checkpoint-signal/five.done" in log, f"the signal file in {log!r}")
     node = cluster.nodes[cluster.get("pod", source, NAMESPACE)["spec"]["nodeName"]]
     told = json.loads(node.run("cat", f"{SIGNALS}/five.done").stdout)
     expect(told["success"] is True and told["checkpoint_id"] == "five" and
            told["checkpoint_path"] == "/checkpoints/five" and
            re.fullmatch(r"[-\dT:]+(\.\d+)?Z", told["timestamp"]), f"its content, seen {told}")
-    expect((story.chrek.store() / "five/checkpoint.done").exists(), "the location of the snapshot")
+    expect((shared.chrek.store() / "five/checkpoint.done").exists(), "the location of the snapshot")
 
 
-def test_wrong_job_variables(story):
+def test_wrong_job_variables(shared):
     """jobs without one of them, or with a wrong one: what happens, and that it is said"""
-    cluster = story.cluster
+    cluster = shared.cluster
     start(cluster, job("elsewhere", DYN_CHECKPOINT_LOCATION="/other/place"),
           job("type-s3", DYN_CHECKPOINT_STORAGE_TYPE="s3"),
           job("type-oci", DYN_CHECKPOINT_STORAGE_TYPE="oci"),
@@ -117,18 +119,18 @@ def test_wrong_job_variables(story):
     log = wait_log(cluster, source_of(cluster, "no-signal"), "running ")
     expect("CHECKPOINT_READY" not in log, f"a program that just runs, seen {log!r}")
     for name in ("elsewhere", "type-s3", "type-oci", "no-hash", "bad-hash", "no-signal"):
-        expect(not (story.chrek.store() / name).exists(), f"no snapshot of {name}")
+        expect(not (shared.chrek.store() / name).exists(), f"no snapshot of {name}")
         cluster.delete("job", f"{JOB}-{name}", NAMESPACE, wait=False)
 
 
-def test_restore_variables(story):
+def test_restore_variables(shared):
     """hash, path and marker of a restore pod"""
-    cluster = story.cluster
+    cluster = shared.cluster
     start(cluster, job("marked", DYN_RESTORE_MARKER_FILE="/tmp/my-marker"),
           pod("path", "five", DYN_CHECKPOINT_PATH="/store").replace(
               "mountPath: /checkpoints\n", "mountPath: /store\n"),
           pod("hash", "another"), pod("nowhere", "five", DYN_CHECKPOINT_PATH="/nowhere"))
-    restored_log(cluster, "path", story.model)
+    restored_log(cluster, "path", shared.model)
     expect(inside(cluster, "path", "cat", "/tmp/dynamo-restored") == "restored", "the usual marker")
     cold_log(cluster, "hash", "/checkpoints/another")
     cold_log(cluster, "nowhere", "/nowhere/five")
@@ -141,16 +143,16 @@ def test_restore_variables(story):
     expect(done == "", "no other marker")
 
 
-def test_criu_variables(story):
+def test_criu_variables(shared):
     """CRIU_LOG_LEVEL, _WORK_DIR, CUDA_PLUGIN_DIR, _SKIP_IN_FLIGHT, _AUTO_DEDUP, _LAZY_PAGES"""
-    cluster = story.cluster
+    cluster = shared.cluster
     start(cluster, pod("usual", "five"), pod("quiet", "five", CRIU_LOG_LEVEL="0"),
           with_volume(pod("work", "five", CRIU_WORK_DIR="/work"), "work", "/work"),
           pod("bad-work", "five", CRIU_WORK_DIR="/proc/none"),
           pod("plugins", "five", CUDA_PLUGIN_DIR="/usr/local/lib/criu"),
           pod("tuned", "five", CRIU_SKIP_IN_FLIGHT="true", CRIU_AUTO_DEDUP="true",
               CRIU_LAZY_PAGES="true"))
-    logs = {name: restored_log(cluster, name, story.model)
+    logs = {name: restored_log(cluster, name, shared.model)
             for name in ("usual", "quiet", "work", "plugins", "tuned")}
     loud, quiet = (len(inside(cluster, name, "cat", LOG)) for name in ("usual", "quiet"))
     expect(quiet * 10 < loud, f"a log of next to nothing, seen {quiet} and {loud} characters")
@@ -163,9 +165,9 @@ def test_criu_variables(story):
             expect(variable not in logs["usual"], f"{variable} where it is not set")
 
 
-def test_waiting(story):
+def test_waiting(shared):
     """WAIT_FOR_CHECKPOINT waits for a snapshot, RESTORE_WAIT_TIMEOUT no longer than that"""
-    cluster = story.cluster
+    cluster = shared.cluster
     start(cluster, pod("early", "later", WAIT_FOR_CHECKPOINT="true", RESTORE_WAIT_TIMEOUT="0"),
           pod("patient", "never", WAIT_FOR_CHECKPOINT="1", RESTORE_WAIT_TIMEOUT="2"),
           pod("hasty", "never", WAIT_FOR_CHECKPOINT="false"))
@@ -178,9 +180,9 @@ def test_waiting(story):
     restored_log(cluster, "early", model_of(cluster.logs(source_of(cluster, "later"), NAMESPACE)))
 
 
-def test_timeout(story):
+def test_timeout(shared):
     """CRIU_TIMEOUT: a restore that takes longer is undone; no end with 0"""
-    cluster = story.cluster
+    cluster = shared.cluster
     large = renamed("job", "large", "large").replace(
         "        image: my-app:checkpoint-enabled\n",
         "        image: my-app:checkpoint-enabled\n        command: " + json.dumps([
@@ -200,10 +202,10 @@ def test_timeout(story):
         cluster.delete("pod", f"{RESTORED}-{name}", NAMESPACE, wait=False)
 
 
-def test_debug(story):
+def test_debug(shared):
     """DEBUG: after a failure the container stays as it is, and its log describes it"""
-    cluster = story.cluster
-    damage(story.chrek.store(), "five", "broken")
+    cluster = shared.cluster
+    damage(shared.chrek.store(), "five", "broken")
     start(cluster, pod("debug", "broken", DEBUG="true"), pod("plain", "broken"))
     cold_log(cluster, "plain", "Falling back to cold start", "snapshot-")
     log = wait_log(cluster, f"{RESTORED}-debug", "DEBUG is set: waiting 300 seconds")
@@ -218,9 +220,10 @@ def output(cluster, kind, name, path):
     return cluster.kubectl("get", kind, "--namespace", NAMESPACE, name, "-o", f"jsonpath={path}").stdout
 
 
-def test_not_created(story):
+@story
+def test_not_created(shared):
     """"Checkpoint Not Created": the label, readiness, the ready file, the agent's log"""
-    cluster = story.cluster
+    cluster = shared.cluster
     unlabelled = renamed("job", "label", "label").replace(
         '        nvidia.com/checkpoint-source: "true"\n', '        app: "mine"\n')
     start(cluster, unlabelled, job("unready", DYN_CHECKPOINT_READY_FILE="/proc/none/ready").replace(
@@ -238,19 +241,20 @@ def test_not_created(story):
                      NAMESPACE)
     expect(output(cluster, "pod", unready, "{.status.conditions[?(@.type==\"Ready\")].status}") ==
            "False", "a pod that is not ready")
-    expect(not (story.chrek.store() / "unready").exists(), "nothing saved")
+    expect(not (shared.chrek.store() / "unready").exists(), "nothing saved")
     cluster.delete("job", f"{JOB}-unready", NAMESPACE, wait=False)
-    logs = story.chrek.logs()
+    logs = shared.chrek.logs()
     expect('"capture begins"' in logs and '"pod":"' + source in logs, "the job in the agents' logs")
 
 
-def test_restore_fails(story):
+@story
+def test_restore_fails(shared):
     """"Restore Fails": the files, privileges and CRIU's log are where the guide says; what differs"""
-    cluster = story.cluster
+    cluster = shared.cluster
     name = f"{RESTORED}-usual"
     if not cluster.get("pod", name, NAMESPACE):
         start(cluster, pod("usual", "five"))
-        restored_log(cluster, "usual", story.model)
+        restored_log(cluster, "usual", shared.model)
     expect("checkpoint.done" in inside(cluster, "usual", "ls", "-la", "/checkpoints/five/"), "files")
     expect(output(cluster, "pod", name, "{.spec.containers[0].securityContext.privileged}") == "true",
            "privileged")
@@ -266,22 +270,25 @@ def test_restore_fails(story):
     cold_log(cluster, "no-mount", "mount-missing", "/data")
 
 
-def test_permissions(story):
+@story
+def test_permissions(shared):
     """"Permission Denied": without privileges the agent restores; fewer than the job had are told"""
-    cluster = story.cluster
-    start(cluster, unprivileged(job("plain")))
-    wait_job(cluster, f"{JOB}-plain")
-    model = model_of(cluster.logs(source_of(cluster, "plain"), NAMESPACE))
-    start(cluster, unprivileged(pod("denied", "plain")), unprivileged(pod("fewer", "five")))
+    cluster = shared.cluster
+    start(cluster, unprivileged(job("bare")))
+    wait_job(cluster, f"{JOB}-bare")
+    model = model_of(cluster.logs(source_of(cluster, "bare"), NAMESPACE))
+    start(cluster, unprivileged(pod("denied", "bare")), unprivileged(pod("fewer", "five")))
     log = restored_log(cluster, "denied", model)
     expect("waiting for a restore by an agent: it lacks capabilities" in log, f"the way in {log!r}")
     wait_event(cluster, f"{RESTORED}-denied", "RestoreSucceeded")
     cold_log(cluster, "fewer", "target-privileges")
+    expect("target-privileges" in wait_event(cluster, f"{RESTORED}-fewer", "RestoreFailed"), "an event")
 
 
-def test_signal_file(story):
+@story
+def test_signal_file(shared):
     """"Signal File Not Appearing": paths that agree; it appears in another one all the same"""
-    cluster = story.cluster
+    cluster = shared.cluster
     path = '{.spec.template.spec.volumes[?(@.name=="signal-dir")].hostPath.path}'
     expect(output(cluster, "daemonset", "chrek-agent", path) == SIGNALS, "the path of the agent")
     other = job("other-path").replace(f"path: {SIGNALS}\n", "path: /var/lib/other/signals\n")
@@ -298,13 +305,11 @@ TESTS = [test_job_variables, test_wrong_job_variables, test_restore_variables, t
          test_permissions, test_signal_file]
 
 
-def run(cluster, report):
-    story = Story(cluster, product.install(cluster))
-    for test in TESTS:
-        report.run(test, story)
-    if report.failed:
-        print("# " + story.chrek.logs()[-6000:].replace("\n", "\n# "))
+def run_tests(cluster, report):
+    shared = Shared(cluster, product.install(cluster))
+    if not report.run_all(TESTS, shared):
+        print("# " + shared.chrek.logs()[-6000:].replace("\n", "\n# "))
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(__doc__, run))
+    sys.exit(suite.main(__doc__, run_tests))

@@ -4,7 +4,7 @@ path, as it would a network file system."""
 CLASSES = {"shared": ["ReadWriteMany", "ReadOnlyMany", "ReadWriteOnce"], "single": ["ReadWriteOnce"],
            "read-only": ["ReadOnlyMany"]}
 # How many of a class are there from the start.
-READY = {"shared": 6, "single": 4}
+READY = {"shared": 8, "single": 4}
 
 
 def storage_class(name):

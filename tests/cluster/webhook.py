@@ -20,6 +20,7 @@ import product
 from api import is_ready, wait_until
 from harness import contains, equal, expect
 from labelled import name_of, with_label
+from report import story
 from servers import AGENT_NAMESPACE, NAMESPACE
 
 OPERATOR = "snapshot-operator"
@@ -122,6 +123,7 @@ def expect_unprepared(cluster, pod, reason):
     contains(message, reason)
 
 
+@story
 def test_webhook_faults(bench):
     """The webhook hangs, has an expired certificate, or is down: each pod starts, says why it is cold, and it heals"""
     cluster = bench.cluster
@@ -261,6 +263,5 @@ def test_webhook_with_helm(bench):
     expect(is_prepared(cluster), "a webhook for all namespaces")
 
 
-SHORT = [test_webhook_faults]
-LONG = [*SHORT, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_rights,
-        test_webhook_with_helm]
+TESTS = [test_webhook_faults, test_webhook_reason, test_webhook_input, test_webhook_rollout, test_webhook_rights,
+         test_webhook_with_helm]

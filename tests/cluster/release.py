@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The last release, built from the history of this clone by its own scripts, and kept in the cache."""
+import collections
+import fcntl
+import os
+import pathlib
+import shutil
+import tempfile
+
+import images
+import machine
+import product
+
+COMMIT = "ee01db5c"
+Release = collections.namedtuple("Release", "tag chart snapshotctl")
+
+
+def is_in_history():
+    return shutil.which("git") and machine.run("git", "-c", "safe.directory=*", "-C", product.SOURCE, "cat-file", "-e",
+                                               COMMIT, check=False).returncode == 0
+
+
+def build(source, output):
+    machine.run("git", "-c", "safe.directory=*", "-C", product.SOURCE, "archive", f"--output={source}/all.tar", COMMIT)
+    machine.run("tar", "-C", source, "-xf", source / "all.tar")
+    environment = {**os.environ, "STASIS_OFFLINE": "1", "STASIS_PRIVATE_CRIU": "/usr/local/lib/stasis/criu"}
+    # Without optimization it compiles in half of the time. build-images goes on in this folder.
+    machine.run(source / "tools/build", "build-install", "--prefix", "/usr/local", "-Dtests=false", "-Doptimization=0",
+                "-Ddebug=false", env=environment, timeout=1800)
+    machine.run(source / "tools/build-images", "--storage", source / "storage", "--save", output, "--tag", COMMIT,
+                "agent", env=environment, timeout=1200)
+    shutil.copytree(source / "charts/snapshot", output / "chart")
+    shutil.copy(source / "build-install/src/programs/snapshotctl/snapshotctl", output)
+
+
+def load(cluster):
+    """The nodes get its image."""
+    folder = images.cache_directory() / f"release-{COMMIT}"
+    with open(f"{folder}.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not folder.exists():
+            with tempfile.TemporaryDirectory(dir=folder.parent) as source:
+                build(pathlib.Path(source), pathlib.Path(source, "output"))
+                os.rename(f"{source}/output", folder)
+    cluster.load(f"{product.AGENT}:{COMMIT}", folder / "agent.tar")
+    return Release(COMMIT, folder / "chart", folder / "snapshotctl")

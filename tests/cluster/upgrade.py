@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A case of one_label.py: a cluster of the last release is upgraded while it works."""
+import json
+import os
+import signal
+
+import servers  # before all that it makes to be found
+
+import agent_faults
+import checkpoints
+import product
+import release
+import restores
+import shapes
+import webhook
+from api import wait_until
+from harness import equal
+from labelled import apply, expect_states, kubectl, name_of, scale, settled, snapshot_of, with_label
+from report import story
+from servers import NAMESPACE
+
+
+def last_release(cluster):
+    if release.is_in_history():
+        return release.load(cluster)
+    print(f"# this clone lacks the commit {release.COMMIT}, so the upgrade begins with today's programs", flush=True)
+    return release.Release("test", product.SOURCE / "charts/snapshot", servers.SNAPSHOTCTL)
+
+
+def values(tag, admission):
+    return {"auto": {"enabled": True, "admission": admission}, "operator": {"enabled": True},
+            "daemonset": {"image": {"tag": tag}}}
+
+
+def server(cluster, name, node):
+    return servers.cuda_deployment(cluster, name, node=node, args=[name])
+
+
+def apply_shaped(cluster, old, manifest):
+    """The release has no webhook, and this cluster no admission policies."""
+    cluster.apply(cluster.control.run(old.snapshotctl, "shape", "--manifest", "-", "--auto", input=json.dumps(manifest),
+                                      stdin=None, env={**cluster.control.environment,
+                                                       "KUBECONFIG": str(cluster.kubeconfig)}).stdout, NAMESPACE)
+
+
+def let_save(cluster):
+    wait_until(lambda: agent_faults.continue_operations(cluster), "a save")
+
+
+@story
+def test_upgrade(bench):
+    """An upgrade from the last release finishes a save that has begun, and restores what the release has saved"""
+    cluster, other = bench.cluster, checkpoints.NAMESPACE
+    old = last_release(cluster)
+    # An operation that outlives its agent's pod has no network, so it is halted after its last request to the store.
+    bench.install(features=values(old.tag, admission=False), chart=old.chart,
+                  variables={"TEST_CLUSTER": cluster.title, "STASIS_FAULT": "capture-published:stop"})
+    apply_shaped(cluster, old, server(cluster, "before", "n1"))
+    let_save(cluster)
+    source, = settled(cluster, "before")
+    snapshot_of(cluster, source, state="Ready")
+    shapes.apply(cluster, other, checkpoints.checkpoint("before", "before"))
+    let_save(cluster)
+    status = checkpoints.wait_phase(cluster, "before", "Ready")["status"]
+    model = restores.model_of(product.wait_log(cluster, product.pod_of_job(cluster, status["jobName"], other),
+                                               "saved; ", other))
+    apply_shaped(cluster, old, server(cluster, "during", "n2"))
+    operation = agent_faults.halted_operation(cluster, "n2")
+
+    bench.install(features=values("test", admission=True))
+    wait_until(lambda: webhook.is_prepared(cluster), "the webhook")
+    os.kill(operation, signal.SIGCONT)
+
+    saved, = settled(cluster, "during")
+    expect_states(cluster, [saved], "saved")
+    product.wait_event(cluster, name_of(saved), "CheckpointSucceeded", NAMESPACE)
+    reasons = [reason for reason, _ in product.events_of(cluster, name_of(saved), NAMESPACE)]
+    equal((reasons.count("CheckpointStarted"), "CheckpointFailed" in reasons), (1, False), f"one attempt in {reasons}")
+    snapshot_of(cluster, saved, state="Ready", saves=1)
+    equal([name_of(pod) for pod in settled(cluster, "before")], [name_of(source)], "pods from before")
+    # One pod is prepared as the release did that, and the other one by today's webhook.
+    copies = scale(cluster, "during", 2)
+    stock = with_label(server(cluster, "before", "n2"))
+    stock["metadata"]["name"] = stock["spec"]["selector"]["matchLabels"]["app"] = "after"
+    stock["spec"]["template"]["metadata"]["labels"]["app"] = "after"
+    apply(cluster, stock)
+    copies += settled(cluster, "after")
+    expect_states(cluster, copies, "restored", "restored")
+    for copy, original in zip(copies, (saved, source)):
+        equal(servers.ask(cluster, copy), {**servers.ask(cluster, original), "restored": True})
+    equal(cluster.get("dckpt", "before", other)["status"], status, "the DynamoCheckpoint")
+    shapes.apply(cluster, other, shapes.pod("after", "control", status["checkpointID"], command=shapes.WAITING))
+    restores.expect_restored(cluster, "after", model, namespace=other)
+    kubectl(cluster, "delete", "deployment", "before", "during", "after")
+    cluster.kubectl("delete", "pod/after", "dckpt/before", "--namespace", other)
