@@ -11,10 +11,10 @@ demo: build ## save and restore a demo server on this machine (as root)
 check: ## the quick loop: units, simulations, the command line and a few restores (as root)
 	@tools/test --quick unit sim cli core
 
-test: ## run most suites, a selection of them with sanitizers, and lint (as root)
+test: ## a story of each feature, units and simulations with sanitizers, and lint (as root)
 	@tools/test
 
-test-long: ## the rest: more clusters, containers and sanitizers, the analyzer, packages, fuzzing, long random runs, the virtual machine
+test-long: ## depth: faults and variants, more sanitizers, the analyzer, packages, fuzzing, the virtual machine
 	@tools/test --long
 
 test-vm: build ## test with AppArmor, SELinux and cgroup v2 in a virtual machine (as root)

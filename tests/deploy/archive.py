@@ -57,6 +57,7 @@ def trust_as_rhel(system):
     shutil.copy(stores.authority()[0], system.root / AUTHORITIES_OF_RHEL)
 
 
+@pytest.mark.long
 def test_checksums_and_licences(archive, tmp_path):
     """The archive has checksums, and a licence, a source and an entry in its SBOM for each package"""
     contains(run("sha256sum", "--check", "SHA256SUMS", cwd=archive.parent).stdout, f"{archive.name}: OK")
@@ -69,6 +70,7 @@ def test_checksums_and_licences(archive, tmp_path):
     contains((top / "licences/SOURCES").read_text(), "/package/criu/4.2.1-1/", "/package/glibc/")
 
 
+@pytest.mark.long
 def test_needs_are_checked(archive, tmp_path):
     """A file that needs more from the machine than glibc 2.28 is found"""
     top = unpack(archive, tmp_path / "top")
@@ -81,6 +83,7 @@ def test_needs_are_checked(archive, tmp_path):
              "libstasis-gpumem.so needs GLIBC_2.34 of libc.so.6")
 
 
+@pytest.mark.long(but=["bookworm"])
 def test_unpacked(system):
     """Unpacked at a path with a space, it saves and restores a server, and all its programs start"""
     system.run_demo(f"{UNPACKED}/bin/snapshotctl")
@@ -90,6 +93,7 @@ def test_unpacked(system):
     contains(system.run(f"{UNPACKED}/bin/snapshotctl", "setup"), f"{UNPACKED}/bundle/criu/criu")
 
 
+@pytest.mark.long
 def test_environment(system):
     """A workload gets the user's environment, even with a library that the programs can't load"""
     # It ends every process that loads it, except for the workload.
@@ -104,6 +108,7 @@ def test_environment(system):
     equal([line for line in seen if UNPACKED in line or "LAUNCHED" in line], [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("named_by", ("cache", "variable"))
 def test_driver_of_the_machine(system, named_by):
     """The driver of the GPU is found in /usr/lib64 by the loader's cache, or by LD_LIBRARY_PATH"""
@@ -118,6 +123,7 @@ def test_driver_of_the_machine(system, named_by):
     contains(done.stderr, "calling init: /usr/lib64/libcuda.so.1")
 
 
+@pytest.mark.long
 def test_bucket(system):
     """A workload comes back from a bucket after the folder has moved; its server is found by name,
     and trusted by the authorities at RHEL's path"""
@@ -144,6 +150,7 @@ def listing(system, folder):
     return sorted(system.run("find", folder).splitlines())
 
 
+@pytest.mark.long
 def test_install(system):
     """`install` installs, upgrades and removes; a failure leaves what was there"""
     install, versions = f"{UNPACKED}/install", "usr/local/lib/stasis-archive/version.*"
@@ -188,6 +195,7 @@ class RefusingApi(JsonHandler):
     do_POST = do_GET
 
 
+@pytest.mark.long
 def test_user_of_a_cluster(system):
     """An ordinary user installs it, and works with a cluster without CRIU"""
     system.run("install", "-d", "-o", "nobody", "/home/me")

@@ -4,7 +4,7 @@
 suite_programs += executable('metrics-page', 'metrics-page.c', dependencies: [agent, basic])
 
 suites += {
-  'deploy/archive': {'suite': 'packages', 'slow': true},
+  'deploy/archive': {'long': true, 'slow': true},
   'deploy/auto_charts': {},
   'deploy/charts': {},
   'deploy/metrics': {},

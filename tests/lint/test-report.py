@@ -124,10 +124,27 @@ def test_times(tmp_path):
     stderr = subprocess.run([SOURCE / "tools/timed", "sh", "-c", "printf text >&2"], capture_output=True, text=True,
                             check=True).stderr
     log = write_log(tmp_path / "log.json", [
-        entry("OK", name="p:root+core / slow", duration=40.2, stderr=re.sub(r"[\d.]+", "6.000", stderr)),
+        entry("OK", name="p:root+core / slow", duration=40.2, stderr=re.sub(r"[\d.]+", "8.000", stderr)),
         entry("OK", name="p:root / quick", duration=2, stderr="processor time: 0.600 + 0.400\n")])
-    equal([line.split() for line in report(f"gcc={log}").stdout.splitlines()[1:3]],
-          [["42", "s", "13", "s", "gcc", "root"], ["40", "s", "12", "s", "slow"]])
+    (tmp_path / "steps").write_text("5.0 7.5 1.5 build gcc\n")
+    (tmp_path / "budgets").write_text("# seconds\n10 build gcc\n 15 gcc root\n99 gcc stores\n")
+    done = report("--steps", tmp_path / "steps", "--budgets", tmp_path / "budgets", f"gcc={log}")
+    equal((done.returncode, [" ".join(line.split()) for line in done.stdout.splitlines()[1:5]]),
+          (0, ["5 s 9 s 10 s build gcc", "42 s 17 s 15 s gcc root (over its budget)", "40 s 16 s slow",
+               "26 s 25 s all (over its budget)"]))
+
+
+def test_stories(tmp_path):
+    """A story of the table that has not run is a failure, unless it was skipped."""
+    table = tmp_path / "stories.md"
+    table.write_text("| row | feature | program | test |\n|---|---|---|---|\n| A1 | one | `a` | it is saved |\n"
+                     "| A2 | two | `a` | it is restored |\n| A3 | three | `b` | any |\n| A4 | four | `c` | any |\n"
+                     "| A5 | five | | needs a GPU |\n")
+    log = write_log(tmp_path / "log.json", [entry("OK", "1..1\nok 1 - it is saved, and goes on\n"),
+                                            entry("SKIP", "1..0 # SKIP no root\n", "suite / b")])
+    done = report("--stories", table, log)
+    equal(sorted(set(re.findall(r"the story of (\w+) did not run", done.stdout))), ["A2", "A4"])
+    equal(done.stdout.splitlines()[-1], "1 passed, 2 failed, 1 skipped")
 
 
 def test_reasons(tmp_path):
