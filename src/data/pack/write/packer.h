@@ -14,23 +14,24 @@
  * decisions, and three thread pools do the reading and computing. A file takes these steps, and
  * different parts of a snapshot are at different steps at the same time:
  *
- * range-queue.c main thread divides it into ranges of 8 MiB chunker.c chunker threads cut each
- * range into chunks, and compute their digests plan.c main thread looks each chunk up (index.c),
- * and assigns new ones to packs pending-pack.c encoder threads read the chunks of a full pack
- * again, and encode them into the spool; unchanged chunks stay in their file uploader.c
- * stasis-transfer uploads the pack, unless the store has it uploader.c cache writers add the pack
- * to the node's cache
+ * - The main thread divides it into ranges of 8 MiB (range-queue.c).
+ * - Chunker threads cut each range into chunks, and compute their digests (chunker.c).
+ * - The main thread looks each chunk up (index.c), and assigns new ones to packs (plan.c).
+ * - Encoder threads read the chunks of a full pack again, and encode them into the spool. Chunks
+ *   that need no encoding stay in their file (pending-pack.c).
+ * - stasis-transfer uploads the pack, unless the store has it (uploader.c).
+ * - Cache writers add the pack to the node's cache (uploader.c).
  *
  * The main thread goes through five phases:
  *
  * 1. Waiting, until the snapshot is complete or large enough to be worth the tables of its parents.
- * It then loads these into the index. 2. Chunking. During a checkpoint this follows the shards
- * while they grow (journal.h). The other files and the manifest come with packer_finish(). At the
- * end, the plan drops the packs of parents of which it uses too little. Chunks of a dropped pack go
- * into new packs. 3. Confirming that the store still has the remaining packs of parents. Missing
- * ones are dropped. 4. Encoding the last packs. The position of each chunk is then known, and the
- * table is made. 5. Uploading the table and the last packs. The process answers, fills the cache,
- * and ends.
+ *    It then loads these into the index.
+ * 2. Chunking. During a checkpoint this follows the shards while they grow (journal.h). The other
+ *    files and the manifest come with packer_finish(). At the end, the plan drops the packs of
+ *    parents of which it uses too little. Chunks of a dropped pack go into new packs.
+ * 3. Confirming that the store still has the remaining packs of parents. Missing ones are dropped.
+ * 4. Encoding the last packs. The position of each chunk is then known, and the table is made.
+ * 5. Uploading the table and the last packs. The process answers, fills the cache, and ends.
  *
  * A download has no process of its own (data/pack/read/reader.h). The reader fetches the table, and
  * maps each read of a file to ranges of packs. It takes these from the cache or the store, and the
