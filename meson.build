@@ -19,7 +19,7 @@ if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0'
   add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
 endif
 # Lines are enough for backtraces, and save a third of the time to compile. -Ddebug=true adds variables.
-if not get_option('debug') and get_option('buildtype') == 'custom'
+if not get_option('debug') and get_option('buildtype') not in ['plain', 'release']
   add_project_arguments('-g1', language: 'c')
 endif
 add_project_link_arguments('-Wl,-z,relro,-z,now', '-Wl,--gc-sections', language: 'c')
