@@ -12,6 +12,7 @@ import product
 import release
 import restores
 import shapes
+import store_bench
 import webhook
 from api import wait_until
 from harness import equal
@@ -52,7 +53,10 @@ def test_upgrade(bench):
     """An upgrade from the last release finishes a save that has begun, and restores what the release has saved"""
     cluster, other = bench.cluster, checkpoints.NAMESPACE
     old = last_release(cluster)
-    # An operation that outlives its agent's pod has no network, so it is halted after its last request to the store.
+    # An operation that outlives its agent's pod has no network. So it is halted when its snapshot is published, and
+    # in a store of its own: there, the mark that it is writing stays, and delays the removal of packs.
+    bench = store_bench.Bench(cluster, bench.kind, bench.server)
+    bench.prefix += "-upgrade"
     bench.install(features=values(old.tag, admission=False), chart=old.chart,
                   variables={"TEST_CLUSTER": cluster.title, "STASIS_FAULT": "capture-published:stop"})
     apply_shaped(cluster, old, server(cluster, "before", "n1"))
