@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The last release, built from the history of this clone by its own scripts, and kept in the cache."""
 import collections
@@ -5,11 +6,13 @@ import fcntl
 import os
 import pathlib
 import shutil
+import sys
 import tempfile
 
-import images
-import machine
-import product
+sys.dont_write_bytecode = True
+import product  # noqa: E402  (first: it makes the next to be found)
+import images  # noqa: E402
+import machine  # noqa: E402
 
 COMMIT = "ee01db5c"
 Release = collections.namedtuple("Release", "tag chart snapshotctl")
@@ -33,8 +36,7 @@ def build(source, output):
     shutil.copy(source / "build-install/src/programs/snapshotctl/snapshotctl", output)
 
 
-def load(cluster):
-    """The nodes get its image."""
+def built():
     folder = images.cache_directory() / f"release-{COMMIT}"
     with open(f"{folder}.lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -42,5 +44,15 @@ def load(cluster):
             with tempfile.TemporaryDirectory(dir=folder.parent) as source:
                 build(pathlib.Path(source), pathlib.Path(source, "output"))
                 os.rename(f"{source}/output", folder)
+    return folder
+
+
+def load(cluster):
+    """The nodes get its image."""
+    folder = built()
     cluster.load(f"{product.AGENT}:{COMMIT}", folder / "agent.tar")
     return Release(COMMIT, folder / "chart", folder / "snapshotctl")
+
+
+if __name__ == "__main__" and is_in_history():
+    built()
