@@ -240,9 +240,11 @@ class Setup:
         found = pathlib.Path(self.root).glob("*/versions/[0-9]*")
         return sorted(f"{path.parts[-3]}@{path.name}" for path in found)
 
-    def living_names(self):
-        return [entry["name"] for entry in self.must("ps")["workloads"]
-                if entry["state"] == "running"]
+    def expect_no_name(self):
+        """No workload runs, soon. A supervisor that ends loses its environment, by which is_ours() knows it,
+        before the kernel releases the lock on its name."""
+        wait_until(lambda: all(entry["state"] != "running" for entry in self.must("ps")["workloads"]),
+                   "no name in use", SETTLE_TIMEOUT)
 
     def is_ours(self, pid):
         """By its environment; or, as CRIU writes its title over that, by its open files or by who

@@ -133,7 +133,7 @@ class KilledTrack(Track):
         """With its supervisor the source has ended; what there is of a snapshot is complete."""
         setup = self.setup
         setup.expect_quiet()
-        check(setup.living_names() == [], "expected no name in use")
+        setup.expect_no_name()
         for reference in setup.snapshots():
             setup.expect_sound(reference)
         check(done.status != 0 or setup.snapshots(), f"expected a snapshot: {done}")
@@ -154,7 +154,7 @@ class KilledTrack(Track):
             source.settle(done.answer["pid"])
         else:
             setup.expect_quiet()
-            check(setup.living_names() == [], "expected no name in use")
+            setup.expect_no_name()
             setup.expect_sound(setup.snapshots()[0])
             source.restore()
         source.answer()

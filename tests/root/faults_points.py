@@ -134,7 +134,7 @@ class RestoreTrack(Track):
     def expect_nothing_runs(self):
         setup = self.setup
         setup.expect_quiet()
-        check(setup.living_names() == [], f"expected no name in use, seen {setup.living_names()}")
+        setup.expect_no_name()
         for reference in setup.snapshots():
             setup.expect_sound(reference)
 
@@ -164,7 +164,7 @@ class RunTrack(Track):
         done = self.setup.call(*arguments, fault=fault_of(point, how))
         self.expect_faulted(done, point, how)
         self.setup.expect_quiet()
-        check(self.setup.living_names() == [], "expected no name in use")
+        self.setup.expect_no_name()
         self.setup.expect_clean()
         for log in pathlib.Path(source.files).iterdir():
             log.unlink()

@@ -108,7 +108,7 @@ class DamageTrack(Track):
         check(done.status == status and done.code in codes,
                f"expected status {status} with {codes}: {done}")
         setup.expect_quiet()
-        check(setup.living_names() == [], "expected no name in use")
+        setup.expect_no_name()
         setup.expect_clean()
 
     def kinds(self):
