@@ -1,6 +1,6 @@
 # Runs among the files of workloads, so: static, no sanitizer. command.c includes its bytes.
 hook_runner = executable('hook-runner', 'runner.c', include_directories: source_dir,
-  link_args: ['-static', '-s'],
+  c_args: '-fno-sanitize=all', link_args: ['-static', '-s'],
   override_options: ['b_sanitize=none', 'b_coverage=false', 'b_pie=false', 'b_lundef=true'])
 # The checksum changes the header whenever the runner changes.
 hook_runner_path = custom_target('runner-path', input: hook_runner, output: 'runner-path.h', capture: true,
