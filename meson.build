@@ -23,6 +23,9 @@ if not get_option('debug') and get_option('buildtype') not in ['plain', 'release
   add_project_arguments('-g1', language: 'c')
 endif
 add_project_link_arguments('-Wl,-z,relro,-z,now', '-Wl,--gc-sections', language: 'c')
+if cc.get_id() == 'clang' # meson gives -pie to static programs, too
+  add_project_link_arguments('-Qunused-arguments', language: 'c')
+endif
 
 source_dir = include_directories('src')
 
