@@ -239,7 +239,7 @@ def run_all(cluster, report):
     servers.checkpoint(cluster, manifest(cluster, "n1"), "warm")
     servers.checkpoint(cluster, manifest(cluster, "n1", GUARDED), "guarded")
     if not report.run_all(TESTS, cluster, agents):
-        print("# " + agents.logs()[-6000:].replace("\n", "\n# "))
+        agents.print_logs()
 
 
 if __name__ == "__main__":

@@ -122,4 +122,4 @@ TESTS = [test_guide_auto_mode, test_guide_sharing, test_guide_complete_example]
 def run_tests(cluster, report):
     installed = install(cluster)
     if not report.run_all(TESTS, cluster, installed):
-        print("# " + installed.logs()[-6000:].replace("\n", "\n# "))
+        installed.print_logs()

@@ -446,7 +446,7 @@ TESTS = [test_first_steps, test_not_ready, test_chrek, test_signals, test_contro
 def run_tests(cluster, report):
     snapshot = product.install(cluster, "snapshot")
     if not report.run_all(TESTS, cluster, snapshot):
-        print("# " + snapshot.logs()[-60000:].replace("\n", "\n# "))
+        snapshot.print_logs()
 
 
 if __name__ == "__main__":

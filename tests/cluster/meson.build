@@ -1,7 +1,8 @@
 # Real clusters (root). README.md says what they need. Whichever suite comes first makes the product's images.
 images = ['--images', meson.current_build_dir() / 'images']
 clusters = {'stories': ['cluster', images],
-            'gpu_kit': ['cluster-long', [meson.project_build_root()]],
+            # By name only: it tests a kit for tests, whose Kubernetes takes half an hour to compile.
+            'gpu_kit': ['gpu-kit', [meson.project_build_root()]],
             # It looks for what is left on the machine, so tools/test runs it alone.
             'smoke': ['bed', []],
             # A few cycles, by name only: it kills at random.
@@ -10,7 +11,10 @@ foreach name : ['one_label', 'object_stores', 'standalone', 'variables', 'eras',
                 'real_nodes', 'day_two', 'tutorial']
   clusters += {name: ['cluster-long', images]}
 endforeach
+cluster_environment = {'SNAPSHOTCTL': snapshotctl.full_path()}
+test('cluster/rollout', python, args: [harness_program, files('one_label.py'), images, 'vllm_rollout'],
+  env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
 foreach name, run : clusters
   test('cluster/' + name, python, args: [harness_program, files(name + '.py'), run[1]],
-    env: {'SNAPSHOTCTL': snapshotctl.full_path()}, suite: run[0], protocol: 'tap', timeout: 3600)
+    env: cluster_environment, suite: run[0], protocol: 'tap', timeout: name == 'stories' ? 3600 : 7200)
 endforeach

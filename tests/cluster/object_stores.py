@@ -265,7 +265,7 @@ def run_kind(cluster, report, kind, tests):
         bench = store_bench.Bench(cluster, kind, server)
         bench.install()
         if not report.run_all(tests, bench, variant=kind):
-            print("# " + bench.agents.logs()[-20000:].replace("\n", "\n# "))
+            bench.agents.print_logs()
 
 
 def run_tests(cluster, report):

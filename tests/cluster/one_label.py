@@ -458,10 +458,11 @@ def run_tests(cluster, report):
     with store_bench.network_of(cluster), store_bench.new_server("s3", tls=True) as server:
         bench = store_bench.Bench(cluster, "s3", server)
         cluster.namespace(NAMESPACE)
-        report.run(TESTS[0], bench)
+        if not report.run(TESTS[0], bench):
+            product.Product(cluster, "snapshot-agent", store_bench.HOME).print_logs()
         install(bench)
         if not report.run_all(TESTS[1:], bench):
-            print("# " + bench.agents.logs()[-20000:].replace("\n", "\n# "))
+            bench.agents.print_logs()
 
 
 if __name__ == "__main__":

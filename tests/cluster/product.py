@@ -170,6 +170,10 @@ class Product:
                        self.cluster.list("pods", self.namespace,
                                          "app.kubernetes.io/component=snapshot-agent"))
 
+    def print_logs(self):
+        """Their end, as comments of TAP: for a test that has failed."""
+        print("# " + self.logs()[-20000:].replace("\n", "\n# "))
+
     def page(self, node, path):
         """One of the agent's pages, as something in its pod sees it."""
         pod = self.cluster.get("pod", self.pod_on(node), self.namespace)

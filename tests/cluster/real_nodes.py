@@ -130,7 +130,7 @@ TESTS = [test_cuda_server, test_llama_server, test_layers, test_own_preload, tes
 def run(cluster, report):
     agents = servers.install(cluster, **{"auto.enabled": "true"})
     if not report.run_all(TESTS, cluster):
-        print("# " + agents.logs()[-20000:].replace("\n", "\n# "))
+        agents.print_logs()
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ import server_images
 from api import connect_inside, wait_until
 from harness import contains, equal, expect, stores
 from labelled import apply, expect_states, kubectl, log_of, name_of, scale, settled, snapshot_of, state_of
-from report import story
+from report import by_name, story
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of
 
 NAME, PORT = "qwen", 8000
@@ -157,6 +157,7 @@ def test_vllm(bench):
         equal(completion(cluster, copy["status"]["podIP"]), right)
 
 
+@by_name  # in the suite engines-long
 def test_vllm_rollout(bench):
     """The example's vLLM is saved once and restored twice, also after a new argument. A client loses no request"""
     cluster = bench.cluster

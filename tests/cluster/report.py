@@ -18,6 +18,12 @@ def shared_story(test):
     return test
 
 
+def by_name(test):
+    """A test that runs only when the command line names it."""
+    test.tiers = set()
+    return test
+
+
 class Report(harness.Report):
     """words: one of them is in the name of each test that runs. Without any, those of the tier run."""
 

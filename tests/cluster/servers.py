@@ -82,11 +82,11 @@ def on_node(manifest, node):
     return manifest
 
 
-def snapshotctl(cluster, command, manifest, *arguments, **options):
+def snapshotctl(cluster, command, manifest, *arguments, program=SNAPSHOTCTL, **options):
     """snapshotctl COMMAND --manifest FILE ARGUMENTS…"""
     file = cluster.directory / f"manifest-{manifest['metadata']['name']}.yaml"
     file.write_text(json.dumps(manifest))
-    return cluster.control.run(SNAPSHOTCTL, command, "--manifest", file, *arguments, timeout=600, env={
+    return cluster.control.run(program, command, "--manifest", file, *arguments, timeout=600, env={
         **cluster.control.environment, "KUBECONFIG": str(cluster.kubeconfig)}, **options)
 
 

@@ -404,7 +404,7 @@ def has_user_namespaces(cluster):
 def run_tests(cluster, report):
     snapshot = product.install(cluster, "snapshot")
     if not report.run_all(TESTS + [test_user_namespace] * has_user_namespaces(cluster), cluster):
-        print("# " + snapshot.logs()[-6000:].replace("\n", "\n# "))
+        snapshot.print_logs()
 
 
 if __name__ == "__main__":

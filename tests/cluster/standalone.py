@@ -214,7 +214,7 @@ TESTS = [test_as_printed, test_status, test_from_outside, test_no_snapshot, test
 def run_tests(cluster, report):
     chrek = product.install(cluster)
     if not report.run_all(TESTS, cluster, chrek):
-        print("# " + chrek.logs()[-6000:].replace("\n", "\n# "))
+        chrek.print_logs()
         print(f"# {[events_of(cluster, pod['metadata']['name']) for pod in cluster.list('pods', NAMESPACE)]}"[:4000])
 
 

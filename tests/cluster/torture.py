@@ -261,7 +261,7 @@ def run_on(cluster, report, options, images):
         if report.failed:
             break
     if report.failed:
-        print("# " + run.chrek.logs()[-12000:].replace("\n", "\n# "))
+        run.chrek.print_logs()
 
 
 def main():

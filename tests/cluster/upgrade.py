@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A case of one_label.py: a cluster of the last release is upgraded while it works."""
-import json
 import os
 import signal
 
@@ -39,9 +38,7 @@ def server(cluster, name, node):
 
 def apply_shaped(cluster, old, manifest):
     """The release has no webhook, and this cluster no admission policies."""
-    cluster.apply(cluster.control.run(old.snapshotctl, "shape", "--manifest", "-", "--auto", input=json.dumps(manifest),
-                                      stdin=None, env={**cluster.control.environment,
-                                                       "KUBECONFIG": str(cluster.kubeconfig)}).stdout, NAMESPACE)
+    cluster.apply(servers.snapshotctl(cluster, "shape", manifest, "--auto", program=old.snapshotctl).stdout, NAMESPACE)
 
 
 def let_save(cluster):

@@ -308,7 +308,7 @@ TESTS = [test_job_variables, test_wrong_job_variables, test_restore_variables, t
 def run_tests(cluster, report):
     shared = Shared(cluster, product.install(cluster))
     if not report.run_all(TESTS, shared):
-        print("# " + shared.chrek.logs()[-6000:].replace("\n", "\n# "))
+        shared.chrek.print_logs()
 
 
 if __name__ == "__main__":

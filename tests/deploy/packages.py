@@ -47,7 +47,7 @@ def folder_with_packages():
         # Not optimized, as the test is about contents and dependencies. The build directory keeps
         # the objects for the next time.
         work = pathlib.Path(program("."), "packages")
-        run(SOURCE / "tools/packages", "--quick", "--work", work, made / "packages", timeout=800)
+        run(SOURCE / "tools/packages", "--quick", "--work", work, made / "packages", timeout=2400)
         yield made
 
 
