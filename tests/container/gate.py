@@ -13,7 +13,8 @@ import machine
 import pytest
 from agent_setup import AgentSetup
 
-from harness import contains, equal, program
+from harness import children, contains, equal, program
+from harness.processes import kill_at_once
 
 RUN_ORDER = program("tests/container/run-order")
 ENTRYPOINT = "/snapshot-entrypoint/restore-entrypoint"
@@ -61,10 +62,7 @@ class Operation:
 
     def kill(self, with_children=False):
         pid = self.process.pid
-        if with_children:
-            for child in machine.read(f"/proc/{pid}/task/{pid}/children").split():
-                os.kill(int(child), signal.SIGKILL)
-        self.process.kill()
+        kill_at_once([pid, *children(pid)] if with_children else [pid])
         self.process.wait()
         self.lines.close()
 

@@ -15,6 +15,7 @@ import machine
 import pytest
 
 from harness import SOURCE, contains, equal, program
+from harness.processes import kill_at_once
 
 sys.path.append(str(SOURCE / "tests/root"))
 from fault_tools import state_of_task, tree_of  # noqa: E402
@@ -265,8 +266,8 @@ def host_in_reach(setup):
         machine.wait_until(lambda: states(restore.pid) == {("T", "0")}, "the restore to be held")
         yield target, restore, folder / "true"
     finally:
-        for pid in tree_of(restore.pid) if restore.poll() is None else []:
-            os.kill(pid, signal.SIGKILL)
+        if restore.poll() is None:
+            kill_at_once(tree_of(restore.pid))
         restore.communicate(timeout=60)
         setup.environment = before
         target.delete()

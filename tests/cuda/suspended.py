@@ -18,7 +18,7 @@ import pytest
 from support import GPU_A, GPU_B, WAIT, Snapshotctl, program, status_field
 
 from harness import alive, check, tree, wait_until
-from harness.processes import read
+from harness.processes import kill_at_once, read
 
 pytestmark = pytest.mark.fake_only
 FAULTS = pathlib.Path(__file__).resolve().parents[2] / "src/base/basic/fault-points.def"
@@ -178,15 +178,6 @@ def test_killed_at_any_moment(subject):
         subject.tool.run("resume", subject.name)
         subject.verify()
     check(not any(subject.files.iterdir()), "nothing is left")
-
-
-def kill_at_once(pids):
-    for number in (signal.SIGSTOP, signal.SIGKILL):
-        for pid in pids:
-            try:
-                os.kill(pid, number)
-            except ProcessLookupError:
-                pass
 
 
 def names_with_keeper(root, alone):

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The process table, and commands that run to their end."""
+import contextlib
 import glob
 import os
 import pathlib
+import signal
 import socket
 import subprocess
 
@@ -49,6 +51,14 @@ def children(pid):
 def tree(pid):
     """A process and its descendants, parents first."""
     return [pid] + [one for child in children(pid) for one in tree(child)]
+
+
+def kill_at_once(pids):
+    """None of them notices the end of another."""
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
 
 def all_pids():
