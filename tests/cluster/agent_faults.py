@@ -55,10 +55,3 @@ def continue_operations(cluster):
     for pid in halted:
         os.kill(pid, signal.SIGCONT)
     return bool(halted)
-
-
-def kill_all(pids):
-    for number in (signal.SIGSTOP, signal.SIGKILL):  # none of them may notice the end of another
-        for pid in pids:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)

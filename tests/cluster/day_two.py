@@ -20,9 +20,10 @@ import restores  # noqa: E402
 import server_images  # noqa: E402
 import servers  # noqa: E402
 import suite  # noqa: E402
-from agent_faults import agent_processes, agents_leaving, halt_operations, halted_operation, kill_all  # noqa: E402
+from agent_faults import agent_processes, agents_leaving, halt_operations, halted_operation  # noqa: E402
 from api import wait_until  # noqa: E402
 from harness import contains, equal, expect  # noqa: E402
+from harness.processes import kill_at_once  # noqa: E402
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of  # noqa: E402
 
 NODE = "n2"
@@ -186,7 +187,7 @@ def test_agent_killed(cluster, agents):
     operation = halted_operation(cluster, NODE)
     agent = int(machine.read(f"/proc/{operation}/stat").rpartition(")")[2].split()[1])
     with agents_leaving(cluster, agents):
-        kill_all([agent, operation])
+        kill_at_once([agent, operation])
         name, _ = expect_like_twin(cluster, restored=False)
         contains(cluster.logs(name, NAMESPACE), "[agent-absent]")
 
@@ -197,7 +198,7 @@ def test_all_killed(cluster, agents):
     roll_out(cluster, manifest(cluster, command=GUARDED), "guarded")
     halted_operation(cluster, NODE)
     with agents_leaving(cluster, agents):
-        kill_all(agent_processes(cluster, NODE))
+        kill_at_once(agent_processes(cluster, NODE))
         name, _ = expect_like_twin(cluster, restored=False, restarts=1)
         contains(cluster.logs(name, NAMESPACE), "A restore has left its files in the previous container")
 

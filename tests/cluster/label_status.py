@@ -7,6 +7,7 @@ import product
 import servers
 from api import wait_until
 from harness import contains, equal, expect
+from harness.processes import kill_at_once
 from labelled import apply, expect_states, kubectl, name_of, report_of, scale, settled, snapshot_of, with_label
 from report import story
 from servers import NAMESPACE, container_of
@@ -135,7 +136,7 @@ def test_drain(bench):
         kubectl(cluster, "patch", "pod", name_of(pod), "--patch", '{"metadata": {"finalizers": ["example.com/test"]}}')
         kubectl(cluster, "scale", "deployment/drained", "--replicas=0")
         cluster.wait_for("pod", name_of(pod), lambda one: one["status"]["phase"] != "Running", NAMESPACE)
-        agent_faults.kill_all([operation])  # a failure, like that of an engine that ends and can't be woken
+        kill_at_once([operation])  # a failure, like that of an engine that ends and can't be woken
         product.wait_event(cluster, name_of(pod), "SnapshotCancelled", NAMESPACE)
         kubectl(cluster, "patch", "pod", name_of(pod), "--patch", '{"metadata": {"finalizers": null}}')
     finally:

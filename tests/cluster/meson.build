@@ -1,7 +1,7 @@
 # Real clusters (root). README.md says what they need. Whichever suite comes first makes the product's images.
 images = ['--images', meson.current_build_dir() / 'images']
 clusters = {'stories': ['cluster', images],
-            # By name only: it tests a kit for tests, whose Kubernetes takes half an hour to compile.
+            # By name only: it tests a kit for tests, whose programs take over half an hour to compile.
             'gpu_kit': ['gpu-kit', [meson.project_build_root()]],
             # It looks for what is left on the machine, so tools/test runs it alone.
             'smoke': ['bed', []],

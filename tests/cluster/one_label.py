@@ -28,6 +28,7 @@ import upgrade  # noqa: E402
 import webhook  # noqa: E402
 from api import is_ready, wait_until  # noqa: E402
 from harness import contains, equal, expect  # noqa: E402
+from harness.processes import kill_at_once  # noqa: E402
 from labelled import apply, expect_states, kubectl, log_of, name_of, report_of, scale, settled  # noqa: E402
 from labelled import snapshot_of, state_of, with_label  # noqa: E402
 from report import story  # noqa: E402
@@ -221,11 +222,11 @@ def test_killed_while_asleep(bench):
 
             def serves():
                 """The agent may repeat the operation."""
-                agent_faults.kill_all([pid for pid, state in agent_faults.agent_processes(cluster, "n1").items()
-                                       if state == "T"])
+                kill_at_once([pid for pid, state in agent_faults.agent_processes(cluster, "n1").items()
+                              if state == "T"])
                 return is_ready(cluster.get("pod", name_of(pod), NAMESPACE))
 
-            agent_faults.kill_all([operation])
+            kill_at_once([operation])
             wait_until(serves, "the source to be Ready")
             pod, = settled(cluster, "asleep")
             equal(engine_state(cluster, pod)["asleep"], False)

@@ -6,7 +6,6 @@ the stand-in driver. After every test it answers right, with the memory that it 
 so.
 """
 
-import contextlib
 import os
 import pathlib
 import random
@@ -20,6 +19,7 @@ from preloaded import never_pauses, on_two_gpus, report_gpus, stopped, taking_pa
 from support import status_field
 
 from harness import Failure, alive, check, tree, wait_until
+from harness.processes import kill_at_once
 
 pytestmark = pytest.mark.fake_only
 POINTS = pathlib.Path(__file__).resolve().parents[2] / "src/base/basic/fault-points.def"
@@ -143,10 +143,7 @@ def test_everything_is_killed_as_by_a_reset_of_the_node(setup):
         if running.poll() is not None:
             raise Failure(f"{point}: {source.end(running)}")
         everything = {*tree(running.pid), *tree(supervisor_of(source.pid)), *source.helpers()}
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            for pid in everything:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, number)
+        kill_at_once(everything)
         source.end(running)
         wait_until(lambda pids=everything: not any(map(alive, pids)), "the end of all processes")
         source.must("verify", source.name)
