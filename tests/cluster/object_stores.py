@@ -249,8 +249,10 @@ def test_mirror(bench):
             wait_until(lambda: mirror.store(own.store().name).objects().get(own.store().largest_object()), "the mirror")
             read.append(sum(counter.objects_read().values()))
         print(f"# of {size} bytes, the origin sent {read[0]} for the first node and {read[1]} for the second")
-        # This registry fetches a new blob twice: for its client, and for its own storage.
-        expect(read[0] < size * 2.1 and read[1] < size / 10, f"only the mirror to be read, seen {read} of {size}")
+        # This registry fetches a new blob for its own storage, and for each request: also for one that is repeated.
+        repeated = sum(own.counted("n1", name, "restore") for name in ("hedges", "retries"))
+        expect(read[0] < size * 2.1 + repeated * max(own.store().objects().values()) and read[1] < size / 10,
+               f"only the mirror to be read, seen {read} of {size}, with {repeated} repeated requests")
 
 
 # The last ones install the chart again, with servers of their own.
