@@ -157,9 +157,10 @@ def case_label(case, env):
     if not env.options.cluster_kit:
         raise Skip("no cluster: --cluster-kit is not given")
     engine = ["--stand-in", env.stand_in] if env.stand_in else ["--vllm-site", env.vllm_site(case)]
+    programs = [word for name in ("minio", "tc") if env.tool(name).is_file() for word in (f"--{name}", env.tool(name))]
     seconds = case.left(560)
     done = case.run([sys.executable, env.here / "cluster.py", "--label", "--kit", env.options.cluster_kit, *engine,
-                     "--out", case.logs, "--seconds", int(seconds) - CLUSTER_END_SECONDS], seconds)
+                     *programs, "--out", case.logs, "--seconds", int(seconds) - CLUSTER_END_SECONDS], seconds)
     if (case.logs / "cluster.json").exists():
         record = json.loads((case.logs / "cluster.json").read_text())
         for check in record["checks"]:

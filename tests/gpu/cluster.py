@@ -37,6 +37,7 @@ import by_hand  # noqa: E402
 import gpu_pods  # noqa: E402
 import graph_story  # noqa: E402
 import label_story  # noqa: E402
+import pod_bucket  # noqa: E402
 import pod_models  # noqa: E402
 from harness.processes import free_port  # noqa: E402
 from inside_network import wait_answer  # noqa: E402
@@ -315,16 +316,17 @@ def show(story, options, work, beds):
         story.time("cluster ready", bed.cluster.seconds)
     with story.step("the device plugin", 30):
         story.note("GPUs of the node", bed.start_plugin(graph_story.SHARES if options.graph else 1))
+    if options.label:
+        with pod_bucket.Bucket.started(bed, options.minio, options.tc) as bucket:
+            label_story.LabelStory(story, bed, bucket, dict(options.vllm_variable)).show()
+        return
     with story.step("the agent", 60):
         begin = time.monotonic()
-        bed.install(graph_story.CHART if options.graph else label_story.CHART if options.label else "agent.yaml")
+        bed.install(graph_story.CHART if options.graph else "agent.yaml")
         story.time("agent ready", time.monotonic() - begin)
     if options.graph:
         with graph_story.Entrypoint(kit):
             graph_story.GraphStory(story, bed).show()
-        return
-    if options.label:
-        label_story.LabelStory(story, bed, dict(options.vllm_variable)).show()
         return
     shown = Shown(story, bed, store)
     shown.save_job()
@@ -360,6 +362,8 @@ def main():
     parser.add_argument("--vllm-variable", action="append", default=[], metavar="NAME=VALUE",
                         type=lambda text: text.partition("=")[::2], help="one more for the pods of --label")
     parser.add_argument("--vllm-option", action="append", default=[], help="one more word for vllm serve")
+    parser.add_argument("--minio", help="the program for the bucket of --label; default: it is fetched")
+    parser.add_argument("--tc", default="tc", help="the program that limits the link to that bucket")
     parser.add_argument("--seccomp", default="product", choices=("product", "runtime"),
                         help="of the pods: the profile that the agent brings, or the runtime's own")
     parser.add_argument("--gpu-memory", default="direct", choices=("direct", "driver"),

@@ -136,12 +136,16 @@ class Bed:
             one["status"]["allocatable"].get("nvidia.com/gpu", 0)) == len(self.gpu.each) * shares)
         return found["status"]["allocatable"]["nvidia.com/gpu"]
 
-    def install(self, chart="agent.yaml"):
+    def install(self, chart="agent.yaml", needed=(), words=None):
+        """needed: objects that the chart refers to. words: {placeholder in the chart: its value}."""
         cluster = self.cluster
         cluster.volume("fast-1", self.store, storage="fast", modes=volumes.CLASSES["shared"])
         cluster.kubectl("create", "namespace", NAMESPACE)
         text = (self.kit / chart).read_text()
-        text = text.replace("/FOLDER-OF-THE-DRIVER", str(self.gpu.libraries))
+        for word, value in {"/FOLDER-OF-THE-DRIVER": str(self.gpu.libraries), **(words or {})}.items():
+            text = text.replace(word, value)
+        for thing in needed:
+            self.apply(thing)
         cluster.apply(text, NAMESPACE)
         product.Product(cluster, "snapshot-agent", NAMESPACE).wait()
         wait_until(lambda: cluster.get("serviceaccount", "default", NAMESPACE), "an account")
@@ -262,6 +266,10 @@ class Bed:
         """Seconds of each phase, summed over the agent's operations of this kind."""
         pattern = rf'stasis_phase_seconds_sum\{{operation="{operation}",phase="([^"]+)"\}} ([\d.]+)'
         return {phase: float(seconds) for phase, seconds in re.findall(pattern, self.page("/metrics"))}
+
+    def bytes_received(self):
+        """From an object store, by all operations of the agent."""
+        return sum(map(float, re.findall(r"(?m)^stasis_store_received_bytes_total\S* (\S+)$", self.page("/metrics"))))
 
     def page(self, path):
         """One of the agent's pages."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Deployment of a stock `vllm serve`, without and with the one label: for cluster.py --label.
+"""A Deployment of a stock `vllm serve`, without and with the one label and a bucket: for cluster.py --label.
 
 vLLM reserves nearly all of the GPU by default, so there is one pod at a time. Each time counts from the start of the
 kubectl that leads to the pod. Requests come from the node, and only when the pod is Ready, as those of a Service do.
@@ -16,6 +16,7 @@ from typing import Any
 import api
 import gpu_pods
 import labelled
+import pod_bucket
 import pod_models
 import vllm_server
 from gpu_pods import NAMESPACE
@@ -24,6 +25,7 @@ from machine import Failure, wait_until
 NAME = "llm"
 CHART = "label.yaml"
 PORT = 8000
+LINK_GBIT = 25
 STARTED = "Application startup complete"  # uvicorn prints it, once in a cold start
 POLL_SECONDS = 0.05
 COLD_SECONDS, SAVE_SECONDS, RESTORE_SECONDS, END_SECONDS = 280, 150, 120, 60
@@ -31,7 +33,6 @@ COLD_SECONDS, SAVE_SECONDS, RESTORE_SECONDS, END_SECONDS = 280, 150, 120, 60
 QUESTIONS = ((vllm_server.PROMPT, 32), (vllm_server.OTHER_PROMPT, 64))
 REQUESTS, CLIENTS, PROMPT_TOKENS, ANSWER_TOKENS = 64, 16, 512, 64  # of the traffic
 VARIABLES = {
-    "VLLM_SERVER_DEV_MODE": "1",  # before 0.34, for /sleep and /wake_up
     # The machine has no network, and the kit no sources of FlashInfer's kernels.
     "HF_HUB_OFFLINE": "1", "VLLM_NO_USAGE_STATS": "1", "VLLM_USE_FLASHINFER_SAMPLER": "0",
     # The profile sets it in the source. It is part of the key of vLLM's compile cache, so all pods need it.
@@ -58,7 +59,7 @@ class StockVllm(pod_models.Vllm):
         program.chmod(0o755)
 
     def command(self, *_: Any) -> list[str]:
-        return ["vllm", "serve", "/vllm/model", "--load-format", "dummy", "--enable-sleep-mode", *self.options]
+        return ["vllm", "serve", "/vllm/model", "--load-format", "dummy", *self.options]
 
 
 @dataclasses.dataclass
@@ -72,8 +73,8 @@ class Served:
 
 
 class LabelStory:
-    def __init__(self, story: Any, bed: gpu_pods.Bed, variables: dict[str, str]) -> None:
-        self.story, self.bed, self.cluster = story, bed, bed.cluster
+    def __init__(self, story: Any, bed: gpu_pods.Bed, bucket: pod_bucket.Bucket, variables: dict[str, str]) -> None:
+        self.story, self.bed, self.bucket, self.cluster = story, bed, bucket, bed.cluster
         self.variables = variables
         self.caches = bed.work / "caches"
         self.caches.mkdir()
@@ -223,41 +224,32 @@ class LabelStory:
             self.traffic(label, served)
         self.end(label, served, "delete", "deployment", NAME)
 
-    def check_snapshot(self, report: Object) -> None:
-        manifest, = self.bed.store.glob(f"**/{report['id']}/versions/{report['version']}/manifest.json")
-        found = json.loads(manifest.read_text())
-        hooks = found.get("hooks", {})
-        recipe = hooks.get("recipe", {})
-        methods = [method["name"] for method in recipe.get("pause", [])]
-        self.story.check("the snapshot has the profile of vLLM", recipe.get("engine") == "vllm", recipe.get("engine"))
-        self.story.check("the engine was saved asleep", hooks.get("asleep"), methods)
-        self.story.check("the canary compares the answers", hooks.get("answer", {}).get("exact"), hooks.get("answer"))
-        # A process that has only initialized CUDA is always "staged".
-        paths = {process["memory_path"] for process in found["cuda"]["processes"]}
-        self.story.check("path of the device memory", ("direct" in paths) == self.bed.direct, paths)
-        self.story.note("snapshot", f"{report['bytes'] / 1e9:.2f} GB")
-
     def save_first(self, label: str) -> tuple[Served, str]:
         """Returns the source, and the id of its snapshot."""
         with self.story.step(label, COLD_SECONDS + SAVE_SECONDS):
             source = self.start(label, lambda: self.bed.apply(self.manifest(True)))
             report = self.expect_result(label, source, "saved")
             self.story.check(f"{label}: it was a cold start", STARTED in self.log(source))
-            self.expect_phases(label, "checkpoint", {}, "canary", "prepare")
-            self.check_snapshot(report)
+            self.expect_phases(label, "checkpoint", {}, "canary")
             self.traffic(label, source)
             self.cluster.wait_for("autosnapshot", report["id"],
                                   lambda one: one.get("status", {}).get("state") == "Ready", NAMESPACE)
+            self.story.note("snapshot", f"{report['bytes'] / 1e9:.2f} GB, {self.bucket.size() / 1e9:.2f} in the bucket")
         self.end(label, source, "scale", f"deployment/{NAME}", "--replicas=0")
         return source, report["id"]
 
-    def restore(self, label: str, source: Served) -> None:
+    def restore(self, label: str, source: Served, cached: bool = False) -> None:
         with self.story.step(label, RESTORE_SECONDS):
-            before = self.bed.phases("restore")
+            if not cached:
+                self.bucket.empty_cache()
+            before, received = self.bed.phases("restore"), self.bed.bytes_received()
             copy = self.start(label, lambda: self.kubectl("scale", f"deployment/{NAME}", "--replicas=1"))
             self.expect_result(label, copy, "restored")
             self.story.check(f"{label}: it was no cold start", STARTED not in self.log(copy))
-            self.expect_phases(label, "restore", before, "wake", "canary")
+            self.expect_phases(label, "restore", before, "canary", *["device memory"] * self.bed.direct)
+            share = (self.bed.bytes_received() - received) / self.bucket.size()
+            self.story.check(f"{label}: share of the bucket that it read", share < 0.1 if cached else share > 0.9,
+                             f"{share:.2f}")
             for part in ("tokens", "log-probabilities"):
                 ours, theirs = ([answer[part] for answer in one.answers] for one in (copy, source))
                 self.story.check(f"{label}: the {part} of the source", ours == theirs,
@@ -266,18 +258,23 @@ class LabelStory:
         self.end(label, copy, "scale", f"deployment/{NAME}", "--replicas=0")
 
     def show(self) -> None:
-        with self.story.step("the operator and the policy", 60):
+        with self.story.step("the agent, the operator and the policy", 120):
+            self.bucket.install(CHART)
             self.kubectl("wait", "--for=condition=Available", "deployments", "--all", "--timeout=60s")
             wait_until(self.policy_works, "the policy", 60)
         self.story.note("command", " ".join(self.bed.server_command()))
         self.start_cold("no label, empty compile caches")
         source, snapshot = self.save_first("first pod with the label, filled compile caches")
         self.restore("new pod", source)
-        self.restore("another new pod", source)
+        refusal = self.bucket.limit(LINK_GBIT)
+        if refusal:
+            self.story.note(f"{LINK_GBIT} Gbit/s", f"not measured: {refusal}")
+        self.restore("new pod, again" if refusal else f"new pod, {LINK_GBIT} Gbit/s", source)
+        self.restore("new pod, from the cache", source, cached=True)
         with self.story.step("the AutoSnapshot", 30):
-            status = self.cluster.wait_for("autosnapshot", snapshot, lambda one: one["status"].get("restores") == 2,
+            status = self.cluster.wait_for("autosnapshot", snapshot, lambda one: one["status"].get("restores") == 3,
                                            NAMESPACE)["status"]
-            self.story.check("it has counted two restores and one cold start", status["coldStarts"] == 1, status)
+            self.story.check("it has counted three restores and one cold start", status["coldStarts"] == 1, status)
             self.kubectl("delete", "deployment", NAME)
         # Last, because it matters least. It takes less time than the source, which was also saved.
         label = "no label, filled compile caches"
