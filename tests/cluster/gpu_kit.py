@@ -28,7 +28,7 @@ def run_story(folder: pathlib.Path, build: pathlib.Path, *options: str) -> dict[
 
 def test_label(folder: pathlib.Path, build: pathlib.Path) -> None:
     """A Deployment with the label is saved once and restored from a bucket"""
-    expect("new pod, from the cache: pod created to answer" in run_story(folder, build, "--label"), "the time of a copy")
+    expect("new pod, from the cache: pod created to answer" in run_story(folder, build, "--label"), "a copy's time")
 
 
 def test_job(folder: pathlib.Path, build: pathlib.Path, model: str) -> None:
