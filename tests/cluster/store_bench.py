@@ -12,7 +12,7 @@ import control
 import pictures
 import product
 from checkpoints import DYNAMO, NAMESPACE
-from harness import Skip, namespaces, stores
+from harness import Skip, stores
 
 HOME = "stasis"
 SECRET = "store"
@@ -33,12 +33,8 @@ def network_of(cluster):
         except Skip as reason:
             raise Unavailable(str(reason)) from None
     cluster.programs.path("helm")  # may have to be fetched
-    with open(f"/proc/{cluster.control.holder.pid}/ns/net", encoding="ascii") as inside:
-        namespaces.call(namespaces.libc.setns, inside.fileno(), namespaces.NETWORK)
-    try:
+    with stores.network_of_process(cluster.control.holder.pid):
         yield
-    finally:
-        namespaces.call(namespaces.libc.setns, stores.MACHINE_NETWORK, namespaces.NETWORK)
 
 
 def new_server(kind, **options):

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import control
 import gpu_pods
-from harness import namespaces, stores
+from harness import stores
 
 
 class Bucket:
@@ -18,13 +18,10 @@ class Bucket:
     @contextlib.contextmanager
     def started(cls, bed: gpu_pods.Bed, minio: str | None, tc: str) -> Iterator["Bucket"]:
         """Meanwhile this thread is in the server's network."""
-        with open(f"/proc/{bed.cluster.control.holder.pid}/ns/net", encoding="ascii") as inside:
-            namespaces.call(namespaces.libc.setns, inside.fileno(), namespaces.NETWORK)
-        try:
-            with stores.Minio(tls=True, address=control.ADDRESS, parent=bed.work, program=minio) as server:
-                yield cls(bed, server, tc)
-        finally:
-            namespaces.call(namespaces.libc.setns, stores.MACHINE_NETWORK, namespaces.NETWORK)
+        minio = minio or stores.tool("minio")  # it can't be fetched from there
+        with stores.network_of_process(bed.cluster.control.holder.pid), \
+                stores.Minio(tls=True, address=control.ADDRESS, parent=bed.work, program=minio) as server:
+            yield cls(bed, server, tc)
 
     def install(self, chart: str) -> None:
         """The names and the words in capitals are those of make-cluster-kit."""

@@ -71,6 +71,17 @@ def tool(name):
     return f"{runtime(name)}/{name}"
 
 
+@contextlib.contextmanager
+def network_of_process(pid):
+    """Meanwhile this thread, and what it starts, is in that network."""
+    with open(f"/proc/{pid}/ns/net", encoding="ascii") as inside:
+        namespaces.call(namespaces.libc.setns, inside.fileno(), namespaces.NETWORK)
+    try:
+        yield
+    finally:
+        namespaces.call(namespaces.libc.setns, MACHINE_NETWORK, namespaces.NETWORK)
+
+
 def enter_own_network():
     """For programs that are no pytest suites. Users keep the network of the machine."""
     if os.geteuid() == 0:
