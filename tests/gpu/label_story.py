@@ -224,6 +224,17 @@ class LabelStory:
             self.traffic(label, served)
         self.end(label, served, "delete", "deployment", NAME)
 
+    def check_snapshot(self, report: Object) -> None:
+        found = self.bucket.manifest()
+        hooks = found.get("hooks", {})
+        recipe = hooks.get("recipe", {})
+        self.story.check("the snapshot has the profile of vLLM", recipe.get("engine") == "vllm", recipe.get("engine"))
+        self.story.check("the canary compares the answers", hooks.get("answer", {}).get("exact"), hooks.get("answer"))
+        # A process that has only initialized CUDA is always "staged".
+        paths = {process["memory_path"] for process in found["cuda"]["processes"]}
+        self.story.check("path of the device memory", ("direct" in paths) == self.bed.direct, paths)
+        self.story.note("snapshot", f"{report['bytes'] / 1e9:.2f} GB, {self.bucket.size() / 1e9:.2f} in the bucket")
+
     def save_first(self, label: str) -> tuple[Served, str]:
         """Returns the source, and the id of its snapshot."""
         with self.story.step(label, COLD_SECONDS + SAVE_SECONDS):
@@ -234,7 +245,7 @@ class LabelStory:
             self.traffic(label, source)
             self.cluster.wait_for("autosnapshot", report["id"],
                                   lambda one: one.get("status", {}).get("state") == "Ready", NAMESPACE)
-            self.story.note("snapshot", f"{report['bytes'] / 1e9:.2f} GB, {self.bucket.size() / 1e9:.2f} in the bucket")
+            self.check_snapshot(report)
         self.end(label, source, "scale", f"deployment/{NAME}", "--replicas=0")
         return source, report["id"]
 

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The bucket of cluster.py --label: MinIO with TLS in the network of the control plane, with its data in memory."""
 import contextlib
+import json
 import pathlib
 import shutil
 from collections.abc import Iterator
+from typing import Any
 
 import control
 import gpu_pods
@@ -34,6 +36,12 @@ class Bucket:
 
     def size(self) -> int:
         return sum(self.server.keys().values())
+
+    def manifest(self) -> Any:
+        """That of its one snapshot."""
+        store = self.server.store(f"store/{gpu_pods.NAMESPACE}")
+        version, = store.versions()
+        return json.loads(store.read_object(store.document(version)["layers"][0]["digest"].removeprefix("sha256:")))
 
     def empty_cache(self) -> None:
         for path in (self.bed.store / "cache").iterdir():
