@@ -30,8 +30,9 @@
 enum {
     SEIZE_SECONDS = 10,
     RETURN_SECONDS = 30,
-    DESCRIPTORS = 4096,  /* CRIU's pipes and sockets have lower numbers */
-    CONNECTIONS = 65536, /* and its copies of saved sockets these */
+    SYSCALL_STOP_BIT = 0x80, /* of PTRACE_O_TRACESYSGOOD */
+    DESCRIPTORS = 4096,      /* CRIU's pipes and sockets have lower numbers */
+    CONNECTIONS = 65536,     /* and its copies of saved sockets these */
 };
 
 /* Waits for the stop that PTRACE_INTERRUPT causes. Signals that arrive before are for the
@@ -50,6 +51,12 @@ static int await_interruption(pid_t thread)
             return -ESRCH;
         if (status >> 16 == PTRACE_EVENT_STOP)
             return 0;
+        /* A thread that CRIU has left at the end of a system call may report that stop to us. It is
+         * no signal, and like each stop it has used up the interruption. */
+        if (WSTOPSIG(status) == (SIGTRAP | SYSCALL_STOP_BIT)) {
+            status = 0;
+            (void)ptrace(PTRACE_INTERRUPT, thread, NULL, NULL);
+        }
         if (ptrace(PTRACE_CONT, thread, NULL, (long)WSTOPSIG(status)) < 0)
             return -errno;
     }
