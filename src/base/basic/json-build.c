@@ -53,3 +53,15 @@ char *json_read_name(const json_t *value)
         return text_copy(bytes);
     return text_copy_or_null(json_string_value(value));
 }
+
+bool json_array_append_once(json_t *array, json_t *value)
+{
+    for (size_t i = 0; i < json_array_size(array); i++) {
+        if (json_equal(json_array_get(array, i), value)) {
+            json_decref(value);
+            return false;
+        }
+    }
+    (void)json_array_append_new(array, value);
+    return true;
+}

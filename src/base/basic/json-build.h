@@ -7,6 +7,7 @@
 #pragma once
 
 #include <jansson.h>
+#include <stdbool.h>
 
 #include "base/basic/error.h"
 
@@ -22,3 +23,6 @@ json_t *json_build_name(const char *name);
 
 /* Returns such a name, or NULL for other values. The caller frees it. */
 char *json_read_name(const json_t *value);
+
+/* Takes `value`, and appends it unless the array has an equal one. Returns whether it is new. */
+bool json_array_append_once(json_t *array, json_t *value);

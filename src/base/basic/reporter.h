@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include <stddef.h>
 #include <stdint.h>
 
 struct reporter;
@@ -54,3 +55,16 @@ static inline void reporter_note(struct reporter *reporter, const char *message)
 
 void reporter_notef(struct reporter *reporter, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+
+/* Notes of one kind, which become one: the first few, and the number of the others. May be zeroed.
+ */
+struct similar_notes {
+    char *text;
+    size_t count;
+};
+
+void similar_notes_add(struct similar_notes *notes, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Reports them with this code, if there are any, and empties `notes`. */
+void similar_notes_report(struct similar_notes *notes, struct reporter *reporter, const char *code);

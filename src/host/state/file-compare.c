@@ -32,6 +32,7 @@ struct differences {
 struct file_comparison {
     const struct state_files *files;
     struct differences refused, noted;
+    struct similar_notes sampled;
     bool changed, output_changed; /* among the refused files; the others are missing */
     struct file_digests unread;   /* files whose checksum decides */
     json_t *unread_entries;       /* for each of them, [saved, now] */
@@ -145,10 +146,10 @@ static void compare_sampled_file(struct file_comparison *comparison, const json_
         (is_same_inode(saved, now) || has_identity_flag(saved, "writable")))
         compare_file_times(comparison, saved, now);
     else
-        reporter_notef(comparison->files->reporter,
-                       "%s has more than %d GiB, so only its size and samples of it were compared "
-                       "[file-sampled]",
-                       path, FILE_READ_WHOLE_MAXIMUM_GIB);
+        similar_notes_add(
+            &comparison->sampled,
+            "%s has more than %d GiB, so only its size and samples of it were compared", path,
+            FILE_READ_WHOLE_MAXIMUM_GIB);
 }
 
 static void add_unreadable_file(struct file_comparison *comparison, const json_t *saved,
@@ -325,6 +326,7 @@ static int compare_saved_files(struct file_comparison *comparison, const json_t 
         else if (file->reading == FILE_READ_SAMPLES)
             compare_sampled_file(comparison, saved, now, file->path);
     }
+    similar_notes_report(&comparison->sampled, comparison->files->reporter, "file-sampled");
     return r;
 }
 
@@ -358,17 +360,39 @@ int file_compare_closed(const json_t *list, const struct state_files *files, cha
     return r;
 }
 
-json_t *file_compare_list_logs(const json_t *manifest)
+static json_t *list_opened_paths(const json_t *manifest, bool (*is_wanted)(const json_t *saved))
 {
     const json_t *list = json_object_get(manifest, state_opened_files.name);
-    json_t *logs = json_object();
+    json_t *paths = json_object();
 
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *saved = json_array_get(list, i);
         CLEANUP(free_ptr) char *path = json_read_name(json_object_get(saved, "path"));
 
-        if (path && has_identity_flag(saved, "grows"))
-            (void)json_object_set_new_nocheck(logs, path, json_true());
+        if (path && is_wanted(saved))
+            (void)json_object_set_new_nocheck(paths, path, json_true());
     }
-    return logs;
+    return paths;
+}
+
+static bool is_read_log(const json_t *saved)
+{
+    return has_identity_flag(saved, "grows");
+}
+
+json_t *file_compare_list_logs(const json_t *manifest)
+{
+    return list_opened_paths(manifest, is_read_log);
+}
+
+static bool needs_same_contents(const json_t *saved)
+{
+    return has_identity_flag(saved, "required") && !has_identity_flag(saved, "may_differ") &&
+           !has_identity_flag(saved, "sampled") &&
+           (json_object_get(saved, "checksum") || json_object_get(saved, "digest"));
+}
+
+json_t *file_compare_list_required(const json_t *manifest)
+{
+    return list_opened_paths(manifest, needs_same_contents);
 }

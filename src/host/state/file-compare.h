@@ -22,3 +22,6 @@ int file_compare_closed(const json_t *list, const struct state_files *files, cha
 
 /* Returns a new object whose keys are the paths of the logs that processes read and append to. */
 json_t *file_compare_list_logs(const json_t *manifest);
+
+/* The same for the files of which every byte has to be as it was. */
+json_t *file_compare_list_required(const json_t *manifest);

@@ -24,7 +24,6 @@ enum {
     MAPPED_TOTAL_MAXIMUM = 256 << 20,
     SEARCH_ENTRIES_MAXIMUM = 10000, /* of a directory that is not watched */
     SEARCH_DEPTH_MAXIMUM = 100,
-    LATE_WARNINGS_MAXIMUM = 16,
 };
 
 /* Takes ownership of `text`. */
@@ -247,19 +246,23 @@ void capture_find_created_files(struct capture *capture)
 
 static void report_new_warnings(const struct capture *capture, const json_t *reported)
 {
-    struct reporter *reporter = capture->request->reporter;
-    size_t count = 0;
-    const char *text;
-    json_t *code;
+    json_auto_t *codes = json_object();
+    const char *text, *code;
+    json_t *value, *unused;
 
-    json_object_foreach(capture->created.warnings, text, code)
+    json_object_foreach(capture->created.warnings, text, value)(void)
+        json_object_set(codes, json_string_value(value), value);
+    json_object_foreach(codes, code, unused)
     {
-        if (!json_object_get(reported, text) && count++ < LATE_WARNINGS_MAXIMUM)
-            reporter_notef(reporter, "%s [%s]", text, json_string_value(code));
+        struct similar_notes notes = {0};
+
+        json_object_foreach(capture->created.warnings, text, value)
+        {
+            if (text_equal(json_string_value(value), code) && !json_object_get(reported, text))
+                similar_notes_add(&notes, "%s", text);
+        }
+        similar_notes_report(&notes, capture->request->reporter, code);
     }
-    if (count > LATE_WARNINGS_MAXIMUM)
-        reporter_notef(reporter, "%zu more files that the workload has created are left out",
-                       count - LATE_WARNINGS_MAXIMUM);
 }
 
 int capture_save_created_files(struct capture *capture, int root, struct error *error)

@@ -117,6 +117,7 @@ int capture_digests_finish(struct capture *capture, struct error *error)
     const char *const members[] = {state_opened_files.name, state_written_files.name};
     CLEANUP(file_digests_done) struct file_digests late = {0};
     json_auto_t *waiting = json_array();
+    struct similar_notes unread = {0};
     int r = 0;
 
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
@@ -132,11 +133,11 @@ int capture_digests_finish(struct capture *capture, struct error *error)
 
         if (!file_identity_set_checksum(json_array_get(waiting, i), file) && file->result < 0 &&
             file->result != -ESTALE && file->result != -ENOENT)
-            reporter_notef(capture->request->reporter,
-                           "Can't read %s (%s), so a restore compares only its size and time "
-                           "[file-unread]",
-                           file->path, strerror(-file->result));
+            similar_notes_add(&unread,
+                              "Can't read %s (%s), so a restore compares only its size and time",
+                              file->path, strerror(-file->result));
     }
+    similar_notes_report(&unread, capture->request->reporter, "file-unread");
     return r;
 }
 

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,7 +35,9 @@ struct preflight_request {
     bool lasting_only; /* only what the tree can't change itself, as its hooks might */
     bool leave_running;
     enum tcp_policy tcp;
-    bool skip_in_flight;  /* connections that the tree has not accepted yet are dropped */
+    bool skip_in_flight;     /* connections that the tree has not accepted yet are dropped */
+    uint16_t hub_port;       /* host/engine/hub-port.h; 0: the tree runs no engine */
+    json_t *hub_connections; /* gains the inodes of the idle connections to that port */
     uint64_t ghost_limit; /* maximum size of a deleted file in bytes; 0: CRIU's default of 1 MiB */
     enum compression compression;
     bool rehearsal;   /* a rehearsal needs the memory of the tree a second time */
@@ -93,6 +96,9 @@ void preflight_report_done(struct preflight_report *report);
 /* Returns the finding as text: "process 12 (server): descriptor 3 is … (details), and 2 more like
  * it". The caller frees it. */
 char *preflight_finding_text(const struct preflight_finding *finding);
+
+/* Whether no finding before this one has its code and level. */
+bool preflight_is_first_of_kind(const struct preflight_report *report, size_t index);
 
 /* Returns "note", "warn" or "refuse". */
 const char *preflight_level_name(enum preflight_level level);

@@ -194,7 +194,8 @@ static void on_note(struct reporter *reporter, const char *message)
 {
     struct progress_line *line = (struct progress_line *)reporter;
 
-    (void)json_array_append_new(line->notes, json_text(message));
+    if (!json_array_append_once(line->notes, json_text(message)))
+        return;
     if (line->mode == PROGRESS_JSON) {
         emit_json(line, json_build("{s:s, s:o}", "event", "note", "message", json_text(message)));
         return;

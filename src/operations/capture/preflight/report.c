@@ -135,6 +135,13 @@ char *preflight_finding_text(const struct preflight_finding *finding)
     return text_copy(text.data ? text.data : "");
 }
 
+bool preflight_is_first_of_kind(const struct preflight_report *report, size_t index)
+{
+    const struct preflight_report before = {.findings = report->findings, .count = index};
+
+    return count_of_code(&before, report->findings[index].code, report->findings[index].level) == 0;
+}
+
 size_t preflight_report_count(const struct preflight_report *report, enum preflight_level level)
 {
     size_t count = 0;

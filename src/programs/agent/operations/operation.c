@@ -28,7 +28,7 @@ void operation_note(struct operation *operation, const char *format, ...)
     }
     /* A note may contain a file name, and json_string() refuses invalid UTF-8. */
     valid = text_to_utf8(text);
-    (void)json_array_append_new(notes, json_string(valid));
+    (void)json_array_append_once(notes, json_string(valid));
 }
 
 bool operation_is_final(struct operation *operation, const struct error *failure)

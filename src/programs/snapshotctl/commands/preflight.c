@@ -17,13 +17,15 @@
 
 static const char *const labels[] = {"note", "WARN", "STOP"};
 
-static void explain_finding(const struct preflight_finding *finding, bool verbose)
+static void explain_finding(const struct preflight_report *report, size_t index, bool verbose)
 {
+    const struct preflight_finding *finding = &report->findings[index];
     const struct catalogue_entry *entry = catalogue_find(finding->code);
     CLEANUP(free_ptr) char *line = preflight_finding_text(finding);
 
     print_finding(labels[finding->level], finding->code, line);
-    if (!entry || (finding->level == PREFLIGHT_NOTE && !verbose))
+    if (!entry || !preflight_is_first_of_kind(report, index) ||
+        (finding->level == PREFLIGHT_NOTE && !verbose))
         return;
     print_labelled(stdout, "    why:", entry->why);
     print_labelled(stdout, "    do: ", entry->cure);
@@ -35,7 +37,7 @@ static void print_report(const struct preflight_report *report, bool verbose)
     size_t warnings = preflight_report_count(report, PREFLIGHT_WARN);
 
     for (size_t i = 0; i < report->count; i++)
-        explain_finding(&report->findings[i], verbose);
+        explain_finding(report, i, verbose);
     if (report->omitted)
         (void)printf("and %zu more of the same kinds\n", report->omitted);
     if (refusals)
