@@ -121,6 +121,9 @@
  * preloads) or "driver". */
 #define VARIABLE_GPU_MEMORY "STASIS_GPU_MEMORY"
 
+/* The chart's profile against io_uring, below the kubelet's folder for seccomp. */
+#define SECCOMP_PROFILE "profiles/block-iouring.json"
+
 /* A setting of NCCL that only the pod of a checkpoint Job gets. */
 #define VARIABLE_NVLS "NCCL_NVLS_ENABLE"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "kube/auto/id.h"
 
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,6 +15,7 @@
 #include "base/proc/processor.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
+#include "kube/pods/exempt-variables.h"
 #include "kube/pods/start.h"
 
 /* Equal ids only make a restore be tried. The check of the template decides, with strong digests.
@@ -106,22 +106,14 @@ static json_t *select_members(const json_t *object, const char *const *names)
     return parts;
 }
 
-/* Webhooks write values of the single pod into some variables. */
 static bool is_variable_exempt(const json_t *pod, const json_t *variable)
 {
     const char *name = json_member_text(variable, "name");
-    const char *allowed = kube_annotation(pod, ANNOTATION_MAY_DIFFER);
-    CLEANUP(free_ptr)
-    char *patterns =
-        text_format(VARIABLE_CONTROL "," VARIABLE_CONTROL_OLD "," VARIABLE_AGENT_TIMEOUT
-                                     "," VARIABLE_WAIT ",OTEL_RESOURCE_ATTRIBUTES,GROVE_*,%s",
-                    allowed ? allowed : "");
-    char *rest = NULL;
 
-    for (char *one = strtok_r(patterns, ", \n", &rest); one; one = strtok_r(NULL, ", \n", &rest)) {
-        if (fnmatch(one, name, 0) == 0)
-            return true;
-    }
+    if ((variable_is_own(name) && !variable_shapes_snapshot(name)) ||
+        variable_is_of_controller(pod, name) ||
+        name_may_differ(kube_annotation(pod, ANNOTATION_MAY_DIFFER), name))
+        return true;
     return text_equal(name, VARIABLE_NVLS) && text_equal(kube_text(variable, "value"), "0");
 }
 
@@ -250,7 +242,7 @@ static json_t *copy_unshaped(const json_t *pod)
     json_t *security = json_object_get(spec, "securityContext");
 
     start_undo(spec);
-    if (text_equal(kube_text(security, "seccompProfile", "type"), "Localhost"))
+    if (text_equal(kube_text(security, "seccompProfile", "localhostProfile"), SECCOMP_PROFILE))
         (void)json_object_del(security, "seccompProfile");
     return json_build("{sO* so*}", "metadata", json_object_get(pod, "metadata"), "spec", spec);
 }

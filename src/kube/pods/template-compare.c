@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares two records of templates. That of the source is from a snapshot, and may be anything. */
-#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +9,7 @@
 #include "base/http/printable.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
+#include "kube/pods/exempt-variables.h"
 #include "kube/pods/template-parts.h"
 
 /* An event has 1,024 bytes, and needs some for the advice. */
@@ -21,22 +21,6 @@ struct comparison {
     size_t unnamed; /* differences for which the text has no room */
 };
 
-/* A pattern for a directory also matches what is in it. */
-static bool may_differ(const struct comparison *comparison, const char *name)
-{
-    CLEANUP(free_ptr) char *patterns = text_copy_or_null(comparison->exemptions->patterns);
-    char *rest = NULL;
-
-    for (char *one = patterns ? strtok_r(patterns, ", \n", &rest) : NULL; one;
-         one = strtok_r(NULL, ", \n", &rest)) {
-        if (text_ends_with(one, "/"))
-            one[strlen(one) - 1] = 0;
-        if (fnmatch(one, name, FNM_LEADING_DIR) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* `kind` has a blank at its end, or is empty. */
 static void add_difference(struct comparison *comparison, const char *kind, const char *name,
                            const char *how)
@@ -45,7 +29,8 @@ static void add_difference(struct comparison *comparison, const char *kind, cons
     CLEANUP(free_ptr)
     char *text = text_format("%s%s%s (%s)", comparison->text.length ? ", " : "", kind, shown, how);
 
-    if (!may_differ(comparison, name) && buffer_append(&comparison->text, text, strlen(text)) < 0)
+    if (!name_may_differ(comparison->exemptions->patterns, name) &&
+        buffer_append(&comparison->text, text, strlen(text)) < 0)
         comparison->unnamed++;
 }
 
@@ -74,22 +59,27 @@ static void compare_commands(struct comparison *comparison, const json_t *source
         add_difference(comparison, "", "command", "it or an argument has changed");
 }
 
-/* This is decided here and not in the record, so that it also holds for older snapshots. */
-static bool differs_by_design(const struct comparison *comparison, const char *name)
+/* Shaping turns NVLS off in a source only. */
+static bool is_default_of_nvls(const json_t *record)
 {
-    static const char *const names[] = {
-        /* the protocols, and the settings of the entry point */
-        "DYN_CHECKPOINT_*", "DYNAMO_CHECKPOINT_*", "DYN_SNAPSHOT_*", "RESTORE_*", "STASIS_*",
-        "CRIU_*", "CUDA_PLUGIN_DIR", "CUDA_CHECKPOINT_JOB_FILE", "SKIP_WAIT_FOR_CHECKPOINT",
-        VARIABLE_WAIT, VARIABLE_CONTROL, VARIABLE_STANDBY, VARIABLE_READY_FILE, VARIABLE_MARKER,
-        /* what only the source needs */
-        VARIABLE_NVLS,
-        /* the position of a pod among others, and its GPUs */
-        "JOB_COMPLETION_INDEX", "LWS_*", "GROVE_*", "OTEL_RESOURCE_ATTRIBUTES",
-        "NVIDIA_VISIBLE_DEVICES", NULL};
-    bool (*is_renewed)(const char *) = comparison->exemptions->is_renewed;
+    static const char off[] = VARIABLE_NVLS "=0";
+    const json_t *value = kube_get(record, "variables", VARIABLE_NVLS);
+    json_auto_t *digest = template_digest(json_member_text(record, "salt"), off, strlen(off));
 
-    return template_name_matches(name, names) || (is_renewed && is_renewed(name));
+    return !value || json_equal(value, digest);
+}
+
+/* This is decided here and not in the record, so that it also holds for older snapshots. */
+static bool differs_by_design(const struct comparison *comparison, const char *name,
+                              const json_t *source, const json_t *target)
+{
+    const struct template_exemptions *exemptions = comparison->exemptions;
+
+    if (text_equal(name, VARIABLE_NVLS))
+        return is_default_of_nvls(source) && is_default_of_nvls(target);
+    /* A restore compares the GPUs themselves. */
+    return variable_is_own(name) || text_equal(name, "NVIDIA_VISIBLE_DEVICES") ||
+           (exemptions->is_renewed && exemptions->is_renewed(name));
 }
 
 static void compare_variable(struct comparison *comparison, const char *name, const json_t *source,
@@ -98,7 +88,8 @@ static void compare_variable(struct comparison *comparison, const char *name, co
     const json_t *before = kube_get(source, "variables", name);
     const json_t *now = kube_get(target, "variables", name);
 
-    if (differs_by_design(comparison, name) || json_is_null(before) || json_is_null(now))
+    if (differs_by_design(comparison, name, source, target) || json_is_null(before) ||
+        json_is_null(now))
         return;
     /* At least one pod has to set a value. `true` is one of the downward API. */
     if (!json_is_string(before) && !json_is_string(now))

@@ -13,6 +13,7 @@
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
 #include "kube/pods/engine.h"
+#include "kube/pods/exempt-variables.h"
 #include "kube/pods/identity.h"
 #include "kube/pods/template-parts.h"
 #include "kube/pods/waiting.h"
@@ -302,6 +303,16 @@ static void disregard_profile(json_t *record, const json_t *pod, const json_t *c
     }
 }
 
+static void disregard_controller(json_t *record, const json_t *pod)
+{
+    json_t *variables = json_object_get(record, "variables");
+
+    for (void *at = json_object_iter(variables); at; at = json_object_iter_next(variables, at)) {
+        if (variable_is_of_controller(pod, json_object_iter_key(at)))
+            (void)json_object_iter_set_new(variables, at, json_null());
+    }
+}
+
 static bool writes_volume_of(const json_t *writer, const json_t *container)
 {
     json_t *mount;
@@ -353,6 +364,7 @@ json_t *template_describe(const struct template_subject *subject, const char *sa
 
     describe_environment(record, container, subject->process, salt);
     disregard_profile(record, subject->pod, container);
+    disregard_controller(record, subject->pod);
     (void)json_object_set_new(record, "init_containers",
                               describe_init_containers(subject->pod, container, salt));
     return record;

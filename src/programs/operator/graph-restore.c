@@ -37,7 +37,7 @@ static int add_restore(json_t *template, const struct generation *generation,
     int r;
 
     /* Only an agent installs this profile, and the pod has to start on a node without one. */
-    if (shape.agent_image && text_equal(shape.seccomp_profile, OPERATOR_SECCOMP_DEFAULT))
+    if (shape.agent_image && text_equal(shape.seccomp_profile, SECCOMP_PROFILE))
         shape.seccomp_profile = NULL;
     r = pod_shape_target(template, &shape,
                          shape.agent_image ? POD_START_INJECT : POD_START_ENTRYPOINT, error);

@@ -110,7 +110,7 @@ static int check_operator_settings(const struct operator_settings *settings, str
 
 int operator_settings_read(const char *path, struct operator_settings *ret, struct error *error)
 {
-    struct operator_settings settings = {.seccomp_profile = text_copy(OPERATOR_SECCOMP_DEFAULT),
+    struct operator_settings settings = {.seccomp_profile = text_copy(SECCOMP_PROFILE),
                                          .listen_address = text_copy(":8081"),
                                          .base_path = text_copy(STORAGE_DIRECTORY),
                                          .claim_mode = text_copy("ReadWriteMany"),
@@ -131,7 +131,7 @@ int operator_settings_read(const char *path, struct operator_settings *ret, stru
     }
     /* OpenShift's default constraints allow no profile of the node. */
     if (settings.no_seccomp ||
-        (settings.openshift && text_equal(settings.seccomp_profile, OPERATOR_SECCOMP_DEFAULT))) {
+        (settings.openshift && text_equal(settings.seccomp_profile, SECCOMP_PROFILE))) {
         free(settings.seccomp_profile);
         settings.seccomp_profile = NULL;
     }

@@ -46,7 +46,6 @@ struct operator_settings {
     char *cleanup_pod, *cleanup_container; /* further members of their specs, in JSON; or NULL */
 };
 
-#define OPERATOR_SECCOMP_DEFAULT "profiles/block-iouring.json"
 #define OPERATOR_CONFIG_DEFAULT "/etc/snapshot-operator/config.yaml"
 
 /* Reads the file at `path`, or if NULL the default file, if it exists. "operator-config" */

@@ -67,9 +67,12 @@ static int describe_container(const struct operation *operation, const char *sal
 static char *find_differences(const struct operation *operation, const json_t *source,
                               const json_t *target)
 {
+    /* A program with the label does not know that it is restored, and reads nothing anew. */
+    const bool is_stock = text_equal(kube_label(operation->pod, LABEL_AUTO), "true") &&
+                          !kube_label(operation->pod, LABEL_ID_SNAPSHOT);
     const struct template_exemptions exemptions = {
         .patterns = kube_annotation(operation->pod, ANNOTATION_MAY_DIFFER),
-        .is_renewed = restore_context_has_variable};
+        .is_renewed = is_stock ? NULL : restore_context_has_variable};
 
     return template_compare(source, target, &exemptions);
 }

@@ -10,6 +10,7 @@
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
+#include "kube/auto/pod-address.h"
 #include "kube/client/object.h"
 #include "kube/pods/shape.h"
 #include "kube/pods/start.h"
@@ -64,6 +65,7 @@ struct pod_auto *pod_auto_read(const json_t *object)
     automatic->container = choose_container(object);
     automatic->refusal = find_refusal(object);
     automatic->template = auto_template_of(object, automatic->container);
+    automatic->address_use = pod_find_own_address(object, automatic->container);
     automatic->collective = is_collective(object);
     (void)auto_report_parse(kube_annotation(object, ANNOTATION_AUTO_REPORT), kube_uid(object),
                             &automatic->report);
@@ -80,5 +82,6 @@ void pod_auto_free(struct pod_auto *automatic)
         return;
     free(automatic->container);
     free(automatic->refusal);
+    free(automatic->address_use);
     free(automatic);
 }

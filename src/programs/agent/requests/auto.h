@@ -9,8 +9,9 @@
 #include "kube/auto/messages.h"
 
 struct pod_auto {
-    char *container; /* its name; the pod may lack it */
-    char *refusal;   /* why the pod can't be prepared; NULL: it can */
+    char *container;   /* its name; the pod may lack it */
+    char *refusal;     /* why the pod can't be prepared; NULL: it can */
+    char *address_use; /* where the container uses its pod's name or address; or NULL */
     struct auto_template template;
     bool collective;           /* the pod works together with others */
     struct auto_report report; /* each with `serial` 0: none */

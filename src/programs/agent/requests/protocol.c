@@ -527,6 +527,11 @@ static int check_labelled_pod(const struct pod *pod, const struct protocol_rules
         return error_set(error, "auto-group", 0,
                          "The pod runs without snapshots, because it is a member of a group, a "
                          "LeaderWorkerSet or an indexed Job");
+    if (pod->automatic->address_use)
+        return error_set(error, "auto-pod-address", 0,
+                         "The pod runs without snapshots, because a copy would keep the name or "
+                         "address of another pod. %s",
+                         pod->automatic->address_use);
     r = find_labelled_container(pod, request, error);
     return r < 0 ? r : check_request_storage(pod, rules, request, error);
 }

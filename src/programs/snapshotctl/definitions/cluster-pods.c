@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What `checkpoint`, `restore` and `shape` offer for pods of a Kubernetes cluster. Users read these
  * texts in the help, the completion and the manual. */
+#include "base/protocol/vocabulary.h"
 #include "programs/snapshotctl/command.h"
-
-#define SECCOMP_PROFILE "profiles/block-iouring.json"
 
 #define OPTION_NAMESPACE(command)                                                       \
     {                                                                                   \
@@ -115,7 +114,7 @@
         .help = "Model file or folder in the container, to which the snapshot refers",            \
         .more = "Sets the annotation nvidia.com/snapshot-model. Weights that are in these files " \
                 "are not stored, and restored pods need the same files. none: store all "         \
-                "weights, also if the profile finds the model. See docs/stores.md.",              \
+                "weights, also if the profile finds the model. See docs/models.md.",              \
         .example = "snapshotctl " command " --model /models/llama"                                \
     }
 

@@ -9,11 +9,12 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "kube/auto/id.h"
 #include "kube/pods/shape.h"
 
 static const char template[] =
-    "{'metadata':{'name':'llm-0','annotations':{'nvidia.com/snapshot-may-differ':'RANK*'}},"
+    "{'metadata':{'name':'llm-0','annotations':{'nvidia.com/snapshot-may-differ':'RANK*,OTEL_*'}},"
     "'spec':{'nodeName':'n1','serviceAccountName':'team','securityContext':{},"
     "'initContainers':[{'name':'fetch','image':'fetch:1','volumeMounts':[{'name':'data'}]},"
     "                  {'name':'mesh','image':'mesh:1'}],"
@@ -85,6 +86,11 @@ static void test_what_counts(void **state)
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-model':'',", false},
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-auto-report':'{}',", false},
         {"'securityContext':{},", "", false},
+        {"{},", "{'seccompProfile':{'type':'Localhost','localhostProfile':'own.json'}},", true},
+        {",OTEL_*", "", true},
+        {"'env':[", "'env':[{'name':'RESTORE_FROM','value':'a'},", true},
+        {"'env':[", "'env':[{'name':'RESTORE_WAIT_TIMEOUT','value':'1'},", false},
+        {"'env':[", "'env':[{'name':'STASIS_GPU_MEMORY','value':'driver'},", true},
         {"llm-0", "llm-1", false},
         {"abcde", "fghij", false},
         {"'ca'", "'other'", false},
@@ -108,7 +114,7 @@ static void test_what_counts(void **state)
 static void test_shaping_does_not_count(void **state)
 {
     const struct pod_shape shape = {
-        .id = "x", .agent_image = "stasis:2", .seccomp_profile = "stasis.json", .claim = "store"};
+        .id = "x", .agent_image = "stasis:2", .seccomp_profile = SECCOMP_PROFILE, .claim = "store"};
 
     (void)state;
     for (int i = 0; i < 2; i++) {

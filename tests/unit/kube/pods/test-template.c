@@ -206,6 +206,12 @@ static void test_variables(void **state)
           .process = "'env':['NCCL_NVLS_ENABLE=0']"},
          {.container = ""},
          .differences = NULL},
+        /* only our own variables are exempt */
+        {{.container = "'env':[{'name':'NCCL_NVLS_ENABLE','value':'0'},{'name':'CRIU_TIMEOUT'}]"},
+         {.container = "'env':[{'name':'NCCL_NVLS_ENABLE','value':'1'},{'name':'RESTORE_FROM'},"
+                       "{'name':'CRIU_URL'},{'name':'LWS_MODE'}]"},
+         .differences = "variable NCCL_NVLS_ENABLE (changed), variable RESTORE_FROM (new), "
+                        "variable CRIU_URL (new), variable LWS_MODE (new)"},
         /* the value of the image, written out */
         {{.process = "'env':['A=1']"},
          {.container = "'env':[{'name':'A','value':'1'}]"},
@@ -466,11 +472,25 @@ static int remove_root(void **state)
     return directory_remove_all(AT_FDCWD, directory);
 }
 
+static void test_variables_of_a_controller(void **state)
+{
+    json_auto_t *source = describe_side(&(struct side){0}, true, 0), *target = NULL;
+    json_auto_t *pod =
+        make_pod(&(struct side){.container = "'env':[{'name':'LWS_GROUP_SIZE','value':'2'}]"});
+
+    (void)state;
+    (void)json_object_set_new(json_object_get(pod, "metadata"), "labels",
+                              json_build("{ss}", "leaderworkerset.sigs.k8s.io/name", "web"));
+    target = describe_pod(pod, NULL, false, 0);
+    expect_differences(source, target, NULL, NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_init_containers),
         cmocka_unit_test(test_commands),
+        cmocka_unit_test(test_variables_of_a_controller),
         cmocka_unit_test(test_variables),
         cmocka_unit_test(test_volumes),
         cmocka_unit_test(test_files),
