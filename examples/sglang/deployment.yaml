@@ -26,7 +26,8 @@ spec:
           ports:
             - {name: http, containerPort: 30000}
           readinessProbe:
-            httpGet: {path: /health, port: http}
+            # Not /health, which generates a token and takes a second each time.
+            httpGet: {path: /ready, port: http}
             timeoutSeconds: 5
           resources:
             limits: {nvidia.com/gpu: 1}

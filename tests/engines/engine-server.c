@@ -16,6 +16,9 @@
  *     --test-mapped FILE            further weights, in a shared mapping
  *     --test-reread FILE            further weights, read for each answer
  *     --test-random                 no two answers are the same
+ *     --test-spoils                 it has other weights after a wake
+ *     --test-breaks                 a prepare fails, and vLLM then stays in its state "failed"
+ *     --test-thread                 it starts a second thread, as real engines do
  *     --test-embeds                 it generates no text
  *     --test-loading FILE           /health says 503 as long as the file exists
  *     --test-faults FILE            read for each request. Lines of "fail PATH", "hang PATH" and
@@ -32,6 +35,7 @@
 #include <err.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -47,7 +51,7 @@
 enum { WEIGHT_BYTES = 4 << 20, CACHE_BYTES = 16 << 20, TOKEN_BYTES = 4096, CLIENTS = 64 };
 enum { NO_ANSWER_YET = 0, ANSWER_TOKENS = 4 };
 enum engine { VLLM, SGLANG, TRTLLM };
-enum stage { RUNNING, PREPARING, PREPARED };
+enum stage { RUNNING, PREPARING, PREPARED, FAILED };
 
 struct client {
     char request[8192];
@@ -260,6 +264,8 @@ static int text_generate(const char *body, bool native)
         return engine == VLLM ? 404 : 400;
     if (*prompt != '"' || strstr(body, "$(") || (engine == TRTLLM && !strstr(body, "\"model\"")))
         return 400;
+    if (stage == FAILED)
+        return 503;
     if (paused || !cache)
         return NO_ANSWER_YET;
     cache_fill(
@@ -306,6 +312,8 @@ static int memory_release(bool with_weights)
 
 static int memory_resume(void)
 {
+    if (!cache && weights && flag_find("--test-spoils"))
+        pool_fill(weights, WEIGHT_BYTES, 1);
     if (!cache)
         cache = pool_new(CACHE_BYTES);
     if (!weights)
@@ -329,13 +337,15 @@ static int checkpoint_route(const struct client *client)
     enum stage before = stage;
 
     if (stage == PREPARING) {
-        stage = PREPARED;
+        stage = flag_find("--test-breaks") ? FAILED : PREPARED;
         (void)memory_release(false);
     }
+    if (before == FAILED)
+        return is_same(client->method, "GET") ? 500 : 400;
     if (request_is(client, "GET", "/checkpoint/status"))
         return before == PREPARED ? 200 : 503;
     if (request_is(client, "POST", "/checkpoint/prepare")) {
-        if (!can_free_memory())
+        if (!can_free_memory() || flag_find("--kv-offloading-size"))
             return 400;
         paused = true;
         stage = before == RUNNING ? PREPARING : stage;
@@ -550,6 +560,13 @@ static void server_end(int number)
     _exit(0);
 }
 
+static void *thread_idle(void *unused)
+{
+    for (;;)
+        (void)pause();
+    return unused;
+}
+
 int main(int argc, char **argv)
 {
     int first = argc > 1 && is_same(argv[1], "serve") ? 2 : 1;
@@ -562,6 +579,8 @@ int main(int argc, char **argv)
     (void)signal(SIGTERM, server_end);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)gethostname(born, sizeof born - 1);
+    if (flag_find("--test-thread") && pthread_create(&(pthread_t){0}, NULL, thread_idle, NULL) != 0)
+        errx(1, "could not start a thread");
     if (flag_find("--test-gpu"))
         driver_load();
     if (flag_find("--test-mapped"))

@@ -12,6 +12,7 @@ suite_programs += engine_servers
 suites += {
   'engines/hooks': {'also': 'sanitized'},
   'engines/hooks-container': {},
+  'engines/models': {'long': true},
   'engines/profiles': {'long': true},
   'engines/real-engines': {'only_long': true, 'slow': true},
   'engines/tutorial': {},

@@ -3,6 +3,7 @@
 import os
 import pathlib
 import re
+import socket
 
 import pytest
 from engine_server import CACHE_BYTES, CACHE_TOKENS, Server, engine
@@ -70,7 +71,8 @@ def test_traffic_does_not_grow_the_snapshot(machine, name):
 
 @pytest.mark.parametrize("start, arguments, advice", [
     (DEV_MODE, ("vllm", *OLD), "--enable-sleep-mode"),
-    ((), ("vllm", "--enable-sleep-mode", *OLD), "VLLM_SERVER_DEV_MODE=1"),
+    ((), ("vllm", "--enable-sleep-mode", *OLD), "before it has had traffic"),
+    ((), ("vllm", "--enable-sleep-mode", "--kv-offloading-size", "1"), "has no KV connector"),
     (ADMIN_KEY, ("sglang",), "--enable-memory-saver"),
     ((), ("sglang", *OLD), "--enable-memory-saver"),
     ((), ("sglang", "--enable-memory-saver"), "SGLANG_ADMIN_API_KEY"),
@@ -97,6 +99,54 @@ def test_log_probabilities_show_what_the_text_does_not(machine, profile, name):
     wait_until(lambda: not os.path.exists(f"/proc/{server.pid}"), "the end of the source")
     weights.write_bytes(b"weights\0")
     contains(machine.call("restore", "llm", "--detach").stderr, "canary-differs")
+
+
+def test_a_source_that_wakes_up_wrong_is_reported(machine):
+    Server(machine, "llm", engine("vllm", "--enable-sleep-mode", "--test-spoils"))
+    notes = notes_of(save(machine, "--engine", "auto", "--leave-running"))
+    contains(notes, "The source is not as before")
+    contains(notes, "[canary-differs]")
+
+
+def test_a_failed_engine_is_not_waited_for(machine):
+    server = Server(machine, "llm", engine("vllm", "--enable-sleep-mode", "--test-breaks"))
+    contains(machine.call("checkpoint", "llm", "--engine", "auto").stderr, "source-asleep")
+    equal(server.log.read_text().count("POST /checkpoint/restore"), 3, "attempts to wake it")
+    contains(machine.call("checkpoint", "llm", "--engine", "auto").stderr, "did not get ready")
+
+
+def test_a_kv_connector_is_refused_before_any_change(machine):
+    arguments = " ".join(engine("vllm", "--enable-sleep-mode"))
+    connector = """CONNECTOR=--kv-transfer-config='{"kv_connector":"LMCacheConnectorV1"}'"""
+    server = Server(machine, "llm", ["sh", "-c", f'{connector}; eval "exec {arguments} $CONNECTOR"'])
+    done = machine.call("checkpoint", "llm", "--engine", "auto")
+    equal(done.returncode, 3, done.stderr)
+    contains(done.stderr, "engine-unsupported")
+    check("POST" not in server.log.read_text(), "it was asked to do something")
+
+
+def test_a_dropped_library_is_reported(machine):
+    command = " ".join(engine("sglang", "--test-gpu"))
+    Server(machine, "llm", ["sh", "-c", f'LD_PRELOAD= {command} & trap "kill $!" TERM; wait'],
+           ["--gpu-memory", "direct"])
+    contains(" ".join(save(machine, "--leave-running")["notes"]), "[gpu-library-dropped]")
+
+
+def test_idle_connections_to_the_hub_are_not_revived(machine):
+    with socket.create_server(("127.0.0.1", 0)) as hub, socket.create_server(("127.0.0.1", 0)) as other:
+        hub_port, other_port = hub.getsockname()[1], other.getsockname()[1]
+        opens = " ".join(f"{fd}<>/dev/tcp/127.0.0.1/{port}" for fd, port in
+                         ((7, hub_port), (8, other_port), (9, other_port)))
+        server = Server(machine, "llm", ["bash", "-c", f"exec {opens} {' '.join(engine('vllm'))}"],
+                        ["--env", f"HF_ENDPOINT=http://127.0.0.1:{hub_port}/"])
+        accepted = [listener.accept()[0] for listener in (hub, other, other)]
+        note, = (note for note in save(machine, "--engine", "auto")["notes"] if "[tcp-outside]" in note)
+        equal(re.findall(r"to 127.0.0.1:(\d+), outside", note), [str(other_port)] * 2)
+        equal(restore(machine, server)["notes"], [])
+        peers = re.findall(r":(\w{4}) 01 ", pathlib.Path("/proc/thread-self/net/tcp").read_text())
+        equal([peers.count(f"{port:04X}") for port in (hub_port, other_port)], [0, 2], "connections of the copy")
+        for connection in accepted:
+            connection.close()
 
 
 def test_an_old_sglang_resumes_only_what_it_has_released(machine):
@@ -166,7 +216,7 @@ def test_the_profile_finds_the_model_in_a_hub_cache(machine):
     before = Log(server.log).size()
     refused = machine.call("checkpoint", "llm", "--engine", "auto", "--model", repository)
     contains(refused.stdout, '"model-format"')
-    check("/checkpoint/" not in server.log.read_text()[before:], "the engine was prepared")
+    check("/checkpoint/prepare" not in server.log.read_text()[before:], "the engine was prepared")
     header = b'{"a": {"data_offsets": [0, 65536]}}'
     (repository / "blob").write_bytes(len(header).to_bytes(8, "little") + header + b"other..." * 8192)
     searched, note = search()

@@ -24,3 +24,11 @@ def flip(path: pathlib.Path, offset: int) -> None:
         byte = file.read(1)[0]
         file.seek(offset)
         file.write(bytes([byte ^ 1]))
+
+
+def clear(path: pathlib.Path, name: str) -> None:
+    """Fills one tensor with zeros, in place."""
+    with path.open("r+b") as file:
+        start, end = json.loads(file.read(int.from_bytes(file.read(8), "little")))[name]["data_offsets"]
+        file.seek(file.tell() + start)
+        file.write(bytes(end - start))

@@ -15,13 +15,15 @@ static int compare_listed_names(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static int read_directory_names(DIR *stream, struct name_list *list)
+static int read_directory_names(DIR *stream, size_t maximum, struct name_list *list)
 {
     const struct dirent *entry;
 
     while ((errno = 0, entry = readdir(stream))) {
         if (text_equal(entry->d_name, ".") || text_equal(entry->d_name, ".."))
             continue;
+        if (list->count == maximum)
+            return -EFBIG;
         if (ARRAY_GROW(list->names, list->count) < 0)
             return -ENOMEM;
         list->names[list->count++] = text_copy(entry->d_name);
@@ -30,6 +32,11 @@ static int read_directory_names(DIR *stream, struct name_list *list)
 }
 
 int name_list_read(int directory, struct name_list *ret)
+{
+    return name_list_read_up_to(directory, SIZE_MAX, ret);
+}
+
+int name_list_read_up_to(int directory, size_t maximum, struct name_list *ret)
 {
     /* A descriptor of its own, because reading moves the position of the directory. */
     int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -41,7 +48,7 @@ int name_list_read(int directory, struct name_list *ret)
         close_fd(&fd);
         return r;
     }
-    r = read_directory_names(stream, &list);
+    r = read_directory_names(stream, maximum, &list);
     if (r < 0) {
         name_list_done(&list);
         return r;

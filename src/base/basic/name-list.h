@@ -15,4 +15,8 @@ struct name_list {
 /* Reads the names in an open directory, except "." and "..". The caller frees the list with
  * name_list_done(). Returns 0 or a negative errno. */
 int name_list_read(int directory, struct name_list *ret);
+
+/* The same for a directory of others. -EFBIG: it has more than `maximum` names. */
+int name_list_read_up_to(int directory, size_t maximum, struct name_list *ret);
+
 void name_list_done(struct name_list *list);

@@ -3,7 +3,6 @@
 
 #include <fcntl.h>
 #include <fnmatch.h>
-#include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -11,9 +10,9 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
-#include "base/basic/name-list.h"
 #include "base/basic/text.h"
 #include "data/format/manifest.h"
+#include "data/model/hub.h"
 #include "data/model/tensor-table.h"
 
 #define FIVE_DIGITS "[0-9][0-9][0-9][0-9][0-9]"
@@ -121,8 +120,7 @@ static int lookup_add_file(struct model_lookup *lookup, const char *path, int fd
     return set_take_file(lookup->set, &file, error);
 }
 
-/* Returns the end of a name such as a-00001-of-00003.gguf, from the first hyphen of the numbers. */
-static const char *find_part_numbers(const char *path)
+const char *model_part_numbers(const char *path)
 {
     const char *dot = strrchr(path, '.');
     const size_t length = strlen("-00001-of-00003");
@@ -132,16 +130,31 @@ static const char *find_part_numbers(const char *path)
     return fnmatch(PART_PATTERN, dot - length, FNM_PATHNAME) == 0 ? dot - length : NULL;
 }
 
-static int lookup_add_parts(struct model_lookup *lookup, const char *path, const char *numbers,
-                            struct error *error)
+unsigned model_part_count(const char *path)
 {
-    const char *rest = numbers + strlen("-00001");
-    const unsigned long count = strtoul(rest + strlen("-of-"), NULL, 10);
+    const char *numbers = model_part_numbers(path);
+
+    return numbers ? (unsigned)strtoul(numbers + strlen("-00001-of-"), NULL, 10) : 0;
+}
+
+char *model_part_path(const char *path, unsigned number)
+{
+    const char *numbers = model_part_numbers(path);
+
+    return text_format("%.*s-%05u%s", (int)(numbers - path), path, number,
+                       numbers + strlen("-00001"));
+}
+
+static int lookup_add_parts(struct model_lookup *lookup, const char *path, struct error *error)
+{
+    const unsigned count = model_part_count(path);
     int r = 0;
 
-    for (unsigned long i = 1; r == 0 && i <= count; i++) {
-        CLEANUP(free_ptr)
-        char *part = text_format("%.*s-%05lu%s", (int)(numbers - path), path, i, rest);
+    if (count > MANIFEST_MODELS_MAXIMUM)
+        return error_set(error, "model-path", EFBIG, "The model %s has more than %d parts", path,
+                         MANIFEST_MODELS_MAXIMUM);
+    for (unsigned i = 1; r == 0 && i <= count; i++) {
+        CLEANUP(free_ptr) char *part = model_part_path(path, i);
         int fd = -1;
 
         r = lookup_open(lookup, part, &fd, error);
@@ -165,20 +178,28 @@ static bool may_lead_to_models(int folder, const char *name)
                                        (S_ISDIR(st.st_mode) || S_ISLNK(st.st_mode))));
 }
 
+int model_folder_list(int folder, const char *path, size_t *seen, struct name_list *ret_list,
+                      struct error *error)
+{
+    int r = name_list_read_up_to(folder, MODEL_FOLDER_NAMES_MAXIMUM - *seen, ret_list);
+
+    if (r == -EFBIG)
+        return error_set(error, "model-path", EFBIG,
+                         "With %s, the folders of the model have more than %d names", path,
+                         MODEL_FOLDER_NAMES_MAXIMUM);
+    if (r < 0)
+        return error_set(error, "model-path", r, "Can't list the folder %s", path);
+    *seen += ret_list->count;
+    return 0;
+}
+
 // NOLINTNEXTLINE(misc-no-recursion): at most MODEL_FOLDER_DEPTH_MAXIMUM deep
 static int lookup_add_folder(struct model_lookup *lookup, const char *path, int folder,
                              unsigned depth, struct error *error)
 {
     CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
-    int r = name_list_read(folder, &list);
+    int r = model_folder_list(folder, path, &lookup->names, &list, error);
 
-    if (r < 0)
-        return error_set(error, "model-path", r, "Can't list the folder %s", path);
-    lookup->names += list.count;
-    if (lookup->names > MODEL_FOLDER_NAMES_MAXIMUM)
-        return error_set(error, "model-path", EFBIG,
-                         "With %s, the folders of the model have more than %d names", path,
-                         MODEL_FOLDER_NAMES_MAXIMUM);
     for (size_t i = 0; r == 0 && i < list.count; i++) {
         CLEANUP(free_ptr) char *inner = text_format("%s/%s", path[1] ? path : "", list.names[i]);
         CLEANUP(close_fd) int fd = -1;
@@ -200,55 +221,45 @@ static int lookup_add_folder(struct model_lookup *lookup, const char *path, int 
     return r;
 }
 
-/* Sets `commit` to the name of a snapshot in a repository of a Hugging Face cache. */
-static int find_hub_commit(const struct model_lookup *lookup, const char *repository,
-                           const char *revision, char commit[NAME_MAX + 1], struct error *error)
+/* Returns the end of the last ".." in a path, or its start. */
+static const char *skip_parent_steps(const char *path)
 {
-    CLEANUP(free_ptr)
-    char *ref = text_format("%s/refs/%s", repository, revision ? revision : "main");
-    CLEANUP(free_ptr) char *snapshots = text_format("%s/snapshots", repository);
-    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
-    CLEANUP(close_fd) int fd = -1;
-    int r = lookup_try(lookup, ref, &fd, error);
+    const char *rest = path;
 
-    if (r < 0)
-        return r;
-    if (fd >= 0) {
-        if (pread(fd, commit, NAME_MAX, 0) < 0)
-            return error_set(error, "model-path", errno, "Can't read %s", ref);
-        commit[strcspn(commit, "\r\n")] = 0;
-    } else if (revision) {
-        (void)snprintf(commit, NAME_MAX + 1, "%s", revision);
-    } else {
-        r = lookup_open(lookup, snapshots, &fd, error);
-        if (r == 0 && name_list_read(fd, &list) == 0 && list.count == 1)
-            (void)snprintf(commit, NAME_MAX + 1, "%s", list.names[0]);
-    }
-    if (r == 0 && (!commit[0] || commit[0] == '.' || strchr(commit, '/')))
-        return error_set(error, "model-path", EINVAL, "Name one of the folders in %s", snapshots);
-    return r;
+    for (const char *at = path; (at = strstr(at, "/..")); at++)
+        if (at[3] == '/' || at[3] == 0)
+            rest = at + 3;
+    return rest;
 }
 
-/* Returns the path in the form that a manifest needs. Before "..", a link may lead elsewhere. */
-static char *normalize_model_path(int root, const char *path, int fd)
+/* Returns the path in the form that a manifest needs, or NULL. Before "..", a link may lead
+ * elsewhere, so that part is resolved. Later links stay, because they may be changed. */
+static char *normalize_model_path(const struct model_lookup *lookup, const char *path)
 {
-    CLEANUP(free_ptr) char *normal = allocate(strlen(path) + 2);
+    const char *rest = skip_parent_steps(path);
+    CLEANUP(free_ptr) char *start = text_format("%.*s/", (int)(rest - path), path);
+    CLEANUP(free_ptr) char *real = NULL, *whole = NULL;
+    CLEANUP(close_fd) int fd = -1;
     size_t used = 0;
+    char *normal;
 
-    while (*(path += strspn(path, "/"))) {
-        const size_t length = strcspn(path, "/");
+    if (rest > path && (lookup_open(lookup, start, &fd, NULL) < 0 ||
+                        !(real = model_real_path(lookup->opener.root, fd))))
+        return NULL;
+    whole = text_format("%s%s", real ? real : "", rest);
+    normal = allocate(strlen(whole) + 2);
+    for (const char *at = whole; *(at += strspn(at, "/"));) {
+        const size_t length = strcspn(at, "/");
 
-        if (length == 2 && text_starts_with(path, ".."))
-            return model_real_path(root, fd);
-        if (length > 1 || path[0] != '.') {
+        if (length > 1 || at[0] != '.') {
             normal[used++] = '/';
-            memcpy(normal + used, path, length);
+            memcpy(normal + used, at, length);
             used += length;
         }
-        path += length;
+        at += length;
     }
     normal[0] = '/';
-    return STEAL_PTR(normal);
+    return normal;
 }
 
 /* Takes `opened`. */
@@ -257,24 +268,49 @@ static int lookup_add_opened(struct model_lookup *lookup, const char *path, int 
 {
     CLEANUP(close_fd) int fd = opened, folder = -1;
     CLEANUP(free_ptr) char *other = NULL;
-    const char *name = strrchr(path, '/') + 1, *numbers = find_part_numbers(path);
-    char commit[NAME_MAX + 1] = {0};
+    const char *name = strrchr(path, '/') + 1;
     int r = 0;
 
     if (is_open_folder(fd)) {
-        if (!text_starts_with(name, "models--"))
+        if (!hub_is_repository(path))
             return lookup_add_folder(lookup, path, fd, 0, error);
-        r = find_hub_commit(lookup, path, revision, commit, error);
-        other = text_format("%s/snapshots/%s", path, commit);
+        r = hub_find_snapshot(&lookup->opener, path, revision, &other, error);
     } else if (text_ends_with(name, ".safetensors.index.json")) {
         other = text_format("%.*s", name - path > 1 ? (int)(name - path - 1) : 1, path);
     } else {
         r = lookup_add_file(lookup, path, steal_fd(&fd), error);
-        return r < 0 || !numbers ? r : lookup_add_parts(lookup, path, numbers, error);
+        return r < 0 ? r : lookup_add_parts(lookup, path, error);
     }
     if (r == 0)
         r = lookup_open(lookup, other, &folder, error);
     return r < 0 ? r : lookup_add_folder(lookup, other, folder, 0, error);
+}
+
+int model_path_open(const struct file_opener *opener, const char *path, char **ret_normal,
+                    int *ret_fd, struct error *error)
+{
+    struct model_lookup lookup = {.opener = *opener};
+    CLEANUP(close_fd) int fd = -1;
+    char *normal;
+    int r;
+
+    lookup.opener.directories = true;
+    r = lookup_open(&lookup, path, &fd, error);
+    if (r < 0)
+        return r;
+    normal = normalize_model_path(&lookup, path);
+    if (!normal) {
+        (void)error_set(error, "model-path", EINVAL, "Name the model %s without '..'", path);
+        return -EINVAL;
+    }
+    *ret_normal = normal;
+    *ret_fd = steal_fd(&fd);
+    return 0;
+}
+
+int model_set_add_file(struct model_set *set, const char *path, int fd, struct error *error)
+{
+    return lookup_add_file(&(struct model_lookup){.set = set}, path, fd, error);
 }
 
 int model_set_add_path(struct model_set *set, const struct file_opener *opener, const char *path,
@@ -283,15 +319,11 @@ int model_set_add_path(struct model_set *set, const struct file_opener *opener, 
     struct model_lookup lookup = {.set = set, .opener = *opener};
     CLEANUP(free_ptr) char *normal = NULL;
     CLEANUP(close_fd) int fd = -1;
-    int r;
+    int r = model_path_open(opener, path, &normal, &fd, error);
 
-    lookup.opener.directories = true;
-    r = lookup_open(&lookup, path, &fd, error);
     if (r < 0)
         return r;
-    normal = normalize_model_path(opener->root, path, fd);
-    if (!normal)
-        return error_set(error, "model-path", EINVAL, "Name the model %s without '..'", path);
+    lookup.opener.directories = true;
     r = lookup_add_opened(&lookup, normal, steal_fd(&fd), revision, error);
     if (r == 0 && lookup.files == 0)
         return error_set(error, "model-path", ENODATA,

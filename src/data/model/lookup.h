@@ -2,6 +2,7 @@
 /* Finds and opens the model files that a path stands for, as a workload would. */
 #pragma once
 
+#include "base/basic/name-list.h"
 #include "base/proc/open-as.h"
 #include "data/model/model-set.h"
 
@@ -25,6 +26,24 @@ enum {
  */
 int model_set_add_path(struct model_set *set, const struct file_opener *opener, const char *path,
                        const char *revision, struct error *error);
+
+/* Adds one open file, if it has tensors. Takes `fd`. The same errors. */
+int model_set_add_file(struct model_set *set, const char *path, int fd, struct error *error);
+
+/* Opens a file or folder. `*ret_normal` is its path without "." and "..", which the caller frees.
+ * Error: "model-path". */
+int model_path_open(const struct file_opener *opener, const char *path, char **ret_normal,
+                    int *ret_fd, struct error *error);
+
+/* Lists an open folder. `*seen` counts the names in all folders of a model. "model-path" */
+int model_folder_list(int folder, const char *path, size_t *seen, struct name_list *ret_list,
+                      struct error *error);
+
+/* For a name such as a-00001-of-00003.gguf: its end, from the first hyphen of the numbers, or NULL;
+ * the number of parts, or 0; the name of another part, which the caller frees. */
+const char *model_part_numbers(const char *path);
+unsigned model_part_count(const char *path);
+char *model_part_path(const char *path, unsigned number);
 
 /* Returns the path without links that an open file has below `root`, or NULL. The caller frees it.
  */

@@ -2,6 +2,7 @@
 #include "data/model/refer.h"
 
 #include <errno.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
@@ -9,14 +10,20 @@
 #include "base/basic/text.h"
 #include "data/bulk/model-rest.h"
 #include "data/copy/helper.h"
+#include "data/model/listing.h"
 #include "data/model/rewrite.h"
 #include "data/model/search.h"
 
 enum { PASSES = 3 }; /* two of the search, and the rewrite */
 
+/* A restore reads all of each file that it refers to, and depends on its volume. That pays if the
+ * references are at least these parts of the file, and of the bulk data. */
+enum { PART_OF_FILE = 2, PART_OF_BULK = 20 };
+
 /* What the leaf process has found. The references themselves are in a file. */
 struct search_result {
     size_t reference_count;
+    struct found_weights weights;
     bool used[MANIFEST_MODELS_MAXIMUM]; /* by the numbers in the set */
     struct digest rests[MANIFEST_MODELS_MAXIMUM];
 };
@@ -82,6 +89,79 @@ static int digest_model_rest(const struct referral *referral, const struct exten
     return r;
 }
 
+static uint64_t sum_references(const struct extent *references, size_t count)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < count; i++)
+        sum += references[i].length;
+    return sum;
+}
+
+/* Searches for the files of one form. The others keep their numbers, but have no tensors. */
+static int search_form(const struct referral *referral, bool consolidated,
+                       const struct progress progress[2], struct extent **ret_references,
+                       size_t *ret_count, struct error *error)
+{
+    const struct model_set *set = referral->set;
+    CLEANUP(free_ptr) struct model_file *files = allocate(set->count * sizeof *files);
+    const struct model_set form = {files, set->count};
+
+    for (size_t i = 0; i < set->count; i++) {
+        files[i] = set->files[i];
+        if (model_file_is_consolidated(files[i].path) != consolidated)
+            files[i].tensor_count = 0;
+    }
+    if (model_set_tensor_bytes(&form) == 0)
+        return 0;
+    return model_search(referral->bulk, &form, progress, ret_references, ret_count, error);
+}
+
+/* One search for two forms of the same weights would find a mixture, and a restore would need both.
+ * The engine has loaded the form of which more is found. */
+static int search_best_form(const struct referral *referral, const struct progress progress[2],
+                            struct extent **references, size_t *count, struct error *error)
+{
+    const struct progress silent[2] = {0};
+    CLEANUP(free_ptr) struct extent *others = NULL;
+    size_t other_count = 0;
+    /* At a tie the other form wins, because downloads rarely leave that out. It is sorted last. */
+    const bool first =
+        model_file_is_consolidated(referral->set->files[referral->set->count - 1].path);
+    int r = search_form(referral, first, progress, references, count, error);
+
+    if (r == 0)
+        r = search_form(referral, !first, silent, &others, &other_count, error);
+    if (r == 0 && sum_references(others, other_count) > sum_references(*references, *count)) {
+        free(*references);
+        *references = STEAL_PTR(others);
+        *count = other_count;
+    }
+    return r;
+}
+
+static void keep_paying_references(const struct referral *referral, struct extent *references)
+{
+    struct search_result *result = referral->result;
+    uint64_t of_file[MANIFEST_MODELS_MAXIMUM] = {0}, referred = 0;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < result->reference_count; i++)
+        of_file[references[i].shard] += references[i].length;
+    for (size_t i = 0; i < referral->set->count; i++) {
+        result->used[i] = of_file[i] > referral->set->files[i].bytes / PART_OF_FILE;
+        result->weights.found += of_file[i];
+        referred += result->used[i] ? of_file[i] : 0;
+    }
+    if (referred < referral->bytes / PART_OF_BULK)
+        memset(result->used, 0, sizeof result->used);
+    for (size_t i = 0; i < result->reference_count; i++)
+        if (result->used[references[i].shard])
+            references[kept++] = references[i];
+    result->reference_count = kept;
+    result->weights.referred = sum_references(references, kept);
+}
+
 static int search_in_leaf(void *context, const struct progress *progress, struct error *error)
 {
     const struct referral *referral = context;
@@ -95,12 +175,11 @@ static int search_in_leaf(void *context, const struct progress *progress, struct
 
     for (size_t i = 0; i < set->count; i++)
         (void)fstat(set->files[i].fd, &before[i]); /* a failure will look like a change */
-    r = model_search(
-        referral->bulk, set,
-        (const struct progress[]){{report_pass, &passes[0]}, {report_pass, &passes[1]}},
+    r = search_best_form(
+        referral, (const struct progress[]){{report_pass, &passes[0]}, {report_pass, &passes[1]}},
         &references, &result->reference_count, error);
-    for (size_t i = 0; i < result->reference_count; i++)
-        result->used[references[i].shard] = true;
+    if (r == 0)
+        keep_paying_references(referral, references);
     for (uint32_t i = 0; r == 0 && i < set->count; i++) {
         if (!result->used[i])
             continue;
@@ -117,15 +196,13 @@ static int search_in_leaf(void *context, const struct progress *progress, struct
 
 /* The snapshot lists only the files that it refers to, so their numbers change. */
 static int apply_references(const struct referral *referral, struct bulk_writer *writer,
-                            const struct progress *progress, uint64_t *ret_found,
-                            struct error *error)
+                            const struct progress *progress, struct error *error)
 {
     const struct search_result *result = referral->result;
     const size_t size = result->reference_count * sizeof(struct extent);
     struct extent *references =
         mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, referral->references, 0);
     uint32_t numbers[MANIFEST_MODELS_MAXIMUM] = {0};
-    uint64_t found = 0;
     int r;
 
     if (references == MAP_FAILED)
@@ -136,23 +213,19 @@ static int apply_references(const struct referral *referral, struct bulk_writer 
         if (result->used[i])
             numbers[i] = bulk_writer_add_model(writer, file->path, file->bytes, &result->rests[i]);
     }
-    for (size_t i = 0; i < result->reference_count; i++) {
+    for (size_t i = 0; i < result->reference_count; i++)
         references[i].shard = numbers[references[i].shard];
-        found += references[i].length;
-    }
     r = model_rewrite(writer, referral->bulk, references, result->reference_count, progress, error);
     (void)munmap(references, size);
-    if (r == 0)
-        *ret_found = found;
     return r;
 }
 
 int model_refer(struct bulk_writer *writer, int directory, const struct model_set *set,
-                const struct progress *progress, uint64_t *ret_found, struct error *error)
+                const struct progress *progress, struct found_weights *ret_weights,
+                struct error *error)
 {
     CLEANUP(referral_done) struct referral referral = {.set = set, .references = -1};
     struct pass_progress last = {progress, PASSES - 1, 0};
-    uint64_t found = 0;
     int r = bulk_writer_finish(writer, error);
 
     if (r < 0)
@@ -169,11 +242,10 @@ int model_refer(struct bulk_writer *writer, int directory, const struct model_se
         return error_set(error, "system", errno, "Can't prepare the search for weights");
     r = helper_run(search_in_leaf, &referral, progress, error);
     if (r == 0 && referral.result->reference_count > 0)
-        r = apply_references(&referral, writer, &(struct progress){report_pass, &last}, &found,
-                             error);
+        r = apply_references(&referral, writer, &(struct progress){report_pass, &last}, error);
     if (r < 0)
         return r;
     report_pass(&last, 1, 1);
-    *ret_found = found;
+    *ret_weights = referral.result->weights;
     return 0;
 }

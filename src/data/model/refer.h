@@ -6,8 +6,14 @@
 #include "data/copy/progress.h"
 #include "data/model/model-set.h"
 
-/* All data of `writer` has to be written, beneath `directory`. `ret_found` is the length of the
- * references; if it is 0, the data is unchanged. So it is after "model-changed": a file has changed
- * during the search, or can't be read. Other codes: those of data/model/rewrite.h. */
+struct found_weights {
+    uint64_t found;    /* bytes of the bulk data that the files have, too */
+    uint64_t referred; /* those that were replaced, because it pays */
+};
+
+/* All data of `writer` has to be written, beneath `directory`. If nothing is referred to, the data
+ * is unchanged. So it is after "model-changed": a file has changed during the search, or can't be
+ * read. Other codes: those of data/model/rewrite.h. */
 int model_refer(struct bulk_writer *writer, int directory, const struct model_set *set,
-                const struct progress *progress, uint64_t *ret_found, struct error *error);
+                const struct progress *progress, struct found_weights *ret_weights,
+                struct error *error);

@@ -9,6 +9,7 @@
 #include "base/basic/text.h"
 #include "data/bulk/bulk.h"
 #include "data/bulk/model-files.h"
+#include "data/model/hub.h"
 
 enum { PROBLEMS_BYTES_MAXIMUM = 65536 };
 
@@ -50,8 +51,11 @@ int models_open_paths(const struct manifest *manifest, const char *const *paths,
     if (r < 0)
         return r;
     for (size_t i = 0; i < manifest->model_count; i++) {
-        const char *code = judge_model_file(&manifest->models[i], paths[i], fds[i], &problems);
+        const char *code;
 
+        if (fds[i] == -ENOENT)
+            fds[i] = hub_open_in_other_commit(opener, paths[i], manifest->models[i].bytes);
+        code = judge_model_file(&manifest->models[i], paths[i], fds[i], &problems);
         first = first ? first : code;
         if (code)
             close_fd(&fds[i]);

@@ -7,7 +7,8 @@
 #include "data/snapshot/snapshot.h"
 
 /* Opens all files and compares their sizes. From then on the bulk data of the snapshot reads from
- * them. The message names every file that fails, and the code is that of the first one:
+ * them. A file of a Hugging Face cache may be below another commit by now. The message names every
+ * file that fails, and the code is that of the first one:
  * "model-missing", "model-unreadable", "model-changed". Also "system". */
 int snapshot_open_models(struct snapshot *snapshot, const struct file_opener *opener,
                          struct error *error);

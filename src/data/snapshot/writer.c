@@ -161,15 +161,16 @@ void snapshot_writer_raise_priority(struct snapshot_writer *writer)
 }
 
 int snapshot_writer_refer(struct snapshot_writer *writer, const struct model_set *models,
-                          const struct progress *progress, uint64_t *ret_found, struct error *error)
+                          const struct progress *progress, struct found_weights *ret_weights,
+                          struct error *error)
 {
     if (!writer->bulk || models->count == 0 || bulk_writer_has_adopted(writer->bulk)) {
-        *ret_found = 0;
+        *ret_weights = (struct found_weights){0};
         return 0;
     }
     assert(!writer->journal);
     leaf_abandon(&writer->writeback); /* the weights needn't reach the disk */
-    return model_refer(writer->bulk, writer->directory, models, progress, ret_found, error);
+    return model_refer(writer->bulk, writer->directory, models, progress, ret_weights, error);
 }
 
 int snapshot_writer_seal(struct snapshot_writer *writer, unsigned threads,

@@ -21,6 +21,7 @@
 
 struct snapshot_writer;
 struct bulk_writer;
+struct found_weights;
 struct model_set;
 struct store;
 
@@ -70,13 +71,13 @@ void snapshot_writer_raise_priority(struct snapshot_writer *writer);
 
 /*
  * Replaces the pages of bulk data that the files of `models` have with references to them
- * (data/model/refer.h), and returns their length. Call it once, when all bulk data is written and
+ * (data/model/refer.h), where that pays. Call it once, when all bulk data is written and
  * nothing else reads it, before the snapshot is sealed. Nothing may be sent ahead. Bulk data with
  * shards of the device path `storage` stays as it is, because that path reads no references.
  * After "model-changed" the snapshot can still be published, with its weights.
  */
 int snapshot_writer_refer(struct snapshot_writer *writer, const struct model_set *models,
-                          const struct progress *progress, uint64_t *ret_found,
+                          const struct progress *progress, struct found_weights *ret_weights,
                           struct error *error);
 
 /* Calculates the checksums of all files, and syncs them to the disk. Nothing may write to the files

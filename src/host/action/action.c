@@ -116,7 +116,7 @@ static int judge_answer(struct action_run *run, struct error *error)
 {
     const json_t *action = run->attempt.action;
     bool http = action_is(action, "http");
-    int status = run->answer.status;
+    int status = run->answer.status, r;
     CLEANUP(free_ptr) char *quote = NULL;
     bool missing = action_lists_status(action, "missing", status) ||
                    (http && (status == 404 || status == 405 || status == 501));
@@ -131,9 +131,10 @@ static int judge_answer(struct action_run *run, struct error *error)
     if (!run->attempt.final && !missing && http && (status == 401 || status == 403))
         return report_denial(run, error);
     quote = quote_answer(run->answer.body, !http);
-    return error_set(error, missing && !run->attempt.final ? "hook-missing" : "hook-failed", 0,
-                     "%s with status %d%s", http ? "The workload answered" : "It ended", status,
-                     quote);
+    r = error_set(error, missing && !run->attempt.final ? "hook-missing" : "hook-failed", 0,
+                  "%s with status %d%s", http ? "The workload answered" : "It ended", status,
+                  quote);
+    return run->attempt.final ? -ENOTRECOVERABLE : r;
 }
 
 static int make_attempt(struct action_run *run, struct error *error)

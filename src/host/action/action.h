@@ -49,7 +49,8 @@ char *hook_action_name(const json_t *action);
  *   "hook-denied"   it wants a key, or another one
  *   "hook-address"  no socket of the workload listens at the port
  *   "hook-unsafe"   a command can't be limited to the rights of the workload
- *   "hook-timeout", "hook-failed", "hook-invalid", "process-gone", "interrupted" */
+ *   "hook-failed"   with -ENOTRECOVERABLE, its status is one of `fatal`
+ *   "hook-timeout", "hook-invalid", "process-gone", "interrupted" */
 int hook_action_run(const struct hook_target *target, const json_t *action,
                     struct hook_answer *ret_answer, struct error *error);
 
@@ -58,6 +59,10 @@ int hook_action_run(const struct hook_target *target, const json_t *action,
  * of strings, or NULL. Returns NULL if the target has none of them. The caller frees the text. */
 char *hook_target_setting(const struct hook_target *target, const json_t *flags,
                           const json_t *variables);
+
+/* The value of a variable in the last process that has it, or NULL: a script may have changed it
+ * before it started the server. The caller frees the text. */
+char *hook_target_last_variable(const struct hook_target *target, const char *name);
 
 /* The arguments of the target, and then those of the other processes of its tree: an array of
  * arrays of strings. A new reference. */

@@ -112,3 +112,13 @@ char *hook_target_setting(const struct hook_target *target, const json_t *flags,
 
     return value ? value : find_setting(target, variables, false);
 }
+
+char *hook_target_last_variable(const struct hook_target *target, const char *name)
+{
+    json_auto_t *lists = collect_strings(target->pid, target->environment, "environ");
+    const char *value = NULL;
+
+    for (size_t i = json_array_size(lists); !value && i > 0; i--)
+        value = find_named_value(json_array_get(lists, i - 1), name, false);
+    return text_copy_or_null(value);
+}

@@ -7,7 +7,8 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 
-#define SHELL_DEPTH_MAXIMUM 3
+#define SHELL_DEPTH_MAXIMUM 4
+#define SCRIPT_MAXIMUM (1 << 20)
 
 static const char *const shells[] = {"sh", "bash", "dash", "ash", "zsh", NULL};
 
@@ -175,7 +176,17 @@ static json_t *commands_match(const json_t *commands, const json_t *patterns)
     return rest;
 }
 
-/* The commands in the scripts of the shells among `commands`. */
+/* `eval` joins its arguments, and reads them as a script. */
+static char *eval_script(const json_t *command, size_t first)
+{
+    struct buffer script = BUFFER_INIT(SCRIPT_MAXIMUM);
+
+    for (size_t i = first + 1; i < json_array_size(command); i++)
+        (void)buffer_printf(&script, "%s ", word_at(command, i));
+    return script.data;
+}
+
+/* The commands in the scripts of the shells and of `eval` among `commands`. */
 static json_t *commands_of_shells(const json_t *commands)
 {
     json_t *all = json_array();
@@ -184,7 +195,11 @@ static json_t *commands_of_shells(const json_t *commands)
 
     json_array_foreach(commands, i, command)
     {
-        const char *script = shell_script(command, program_index(command));
+        const size_t first = program_index(command);
+        CLEANUP(free_ptr)
+        char *script = text_equal(word_at(command, first), "eval")
+                           ? eval_script(command, first)
+                           : text_copy_or_null(shell_script(command, first));
         json_auto_t *inner = script ? script_commands(script) : NULL;
 
         json_array_extend(all, inner);
@@ -204,4 +219,36 @@ json_t *command_line_find(const json_t *commands, const json_t *patterns)
         rest = commands_match(inner, patterns);
     }
     return rest;
+}
+
+/* Returns the end of `argument` after the flag: "" or "=VALUE". NULL: it is another argument. */
+static const char *argument_after_flag(const char *argument, const char *flag)
+{
+    for (; argument && *flag && (*argument == *flag || (*argument == '_' && *flag == '-')); flag++)
+        argument++;
+    return argument && !*flag && (!*argument || *argument == '=') ? argument : NULL;
+}
+
+void arguments_append_values(json_t *values, const json_t *arguments, const json_t *flags)
+{
+    bool follows_flag = false;
+
+    for (size_t i = 0; i < json_array_size(arguments); i++) {
+        const char *word = json_string_value(json_array_get(arguments, i)), *rest = NULL;
+
+        for (size_t k = 0; !rest && k < json_array_size(flags); k++)
+            rest = argument_after_flag(word, json_string_value(json_array_get(flags, k)));
+        if (word[0] == '-')
+            follows_flag = rest != NULL;
+        if (rest ? *rest : follows_flag)
+            (void)json_array_append_new(values, json_string(rest ? rest + 1 : word));
+    }
+}
+
+bool arguments_have_flag(const json_t *arguments, const char *flag)
+{
+    for (size_t i = 0; i < json_array_size(arguments); i++)
+        if (argument_after_flag(json_string_value(json_array_get(arguments, i)), flag))
+            return true;
+    return false;
 }

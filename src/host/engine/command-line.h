@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds an engine in command lines, also behind an interpreter, a launcher or `sh -c`. */
+/* Finds an engine in command lines, also behind an interpreter, a launcher, `sh -c` or `eval`. */
 #pragma once
 
 #include <jansson.h>
+#include <stdbool.h>
 
 /*
  * Looks for one of `patterns` in `commands`, an array of arrays of strings. A pattern is the name
@@ -12,3 +13,8 @@
  * is preferred to the script of a shell, in which variables are not expanded.
  */
 json_t *command_line_find(const json_t *commands, const json_t *patterns);
+
+/* These take "_" for "-" in a flag, as the parsers of engines do. The second one appends each value
+ * of each of `flags`, which may be repeated and have several. */
+bool arguments_have_flag(const json_t *arguments, const char *flag);
+void arguments_append_values(json_t *values, const json_t *arguments, const json_t *flags);

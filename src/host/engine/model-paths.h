@@ -13,3 +13,7 @@
  *              repository in each folder that may be the engine's Hugging Face cache
  *   revision   optional: the branch, tag or commit in that repository */
 json_t *profile_model_paths(const json_t *profile, const struct hook_target *target);
+
+/* Returns a new array with such `paths` for each value of the member `modelFiles`: tokenizers, chat
+ * templates, adapters. A value may as well be no file at all, such as the text of a template. */
+json_t *profile_model_files(const json_t *profile, const struct hook_target *target);

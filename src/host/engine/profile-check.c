@@ -116,10 +116,8 @@ static int pattern_check(const json_t *value, const char *path, struct error *er
 
 static int port_number_check(const json_t *value, const char *path, struct error *error)
 {
-    return value_expect(
-        json_integer_value(value) >= 1 && json_integer_value(value) <= UINT16_MAX, path,
-        json_is_string(value) ? "a number, without quotes" : "a whole number from 1 to 65535",
-        error);
+    return value_expect(json_integer_value(value) >= 1 && json_integer_value(value) <= UINT16_MAX,
+                        path, "a whole number from 1 to 65535", error);
 }
 
 static int boolean_check(const json_t *value, const char *path, struct error *error)
@@ -200,6 +198,7 @@ static int pause_method_check(const json_t *method, const char *path, struct err
     static const struct member_rule rules[] = {
         {.name = "name", .check = short_name_check},
         {.name = "needsFlag", .check = string_check},
+        {.name = "needsTraffic", .check = boolean_check},
         {.name = "mirrored", .check = boolean_check},
         {.name = "apiKey", .check = key_setting_check},
         {.name = "prepare", .check = listed_action_check, .is_list = true},
@@ -231,6 +230,30 @@ static int canary_members_check(const json_t *canary, const char *path, struct e
     return members_check(canary, rules, path, error);
 }
 
+static int one_machine_check(const json_t *value, const char *path, struct error *error)
+{
+    static const struct member_rule rules[] = {
+        {.name = "variables", .check = variables_check, .required = true},
+        {.name = "unlessFlags", .check = string_check, .is_list = true},
+        {0},
+    };
+
+    return members_check(value, rules, path, error);
+}
+
+static int unsupported_feature_check(const json_t *value, const char *path, struct error *error)
+{
+    static const struct member_rule rules[] = {
+        {.name = "flags", .check = string_check, .is_list = true, .required = true},
+        {.name = "only", .check = string_check, .is_list = true},
+        {.name = "except", .check = string_check, .is_list = true},
+        {.name = "reason", .check = string_check, .required = true},
+        {0},
+    };
+
+    return members_check(value, rules, path, error);
+}
+
 /* The members that a recipe takes from its profile. */
 #define SHARED_RULES                                                       \
     {.name = "apiKey", .check = key_setting_check},                        \
@@ -249,11 +272,14 @@ int profile_check(const json_t *profile, struct error *error)
         {.name = "extends", .check = short_name_check},
         {.name = "commands", .check = pattern_check, .is_list = true},
         {.name = "variables", .check = variables_check},
+        {.name = "oneMachine", .check = one_machine_check},
+        {.name = "unsupported", .check = unsupported_feature_check, .is_list = true},
         {.name = "port", .check = port_setting_check},
         {.name = "socket", .check = string_setting_check},
         {.name = "certificate", .check = string_setting_check},
         {.name = "pathPrefix", .check = string_setting_check},
         {.name = "model", .check = string_setting_check},
+        {.name = "modelFiles", .check = string_setting_check},
         {.name = "modelCache", .check = string_setting_check},
         {.name = "modelRevision", .check = string_setting_check},
         SHARED_RULES,

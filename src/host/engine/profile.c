@@ -7,6 +7,7 @@
 #include "host/engine/built-in.h"
 #include "host/engine/command-line.h"
 #include "host/engine/profile-check.h"
+#include "host/engine/profile-spelling.h"
 
 #define UNNAMED_PROFILE "custom"
 
@@ -83,17 +84,36 @@ static json_t *profile_merge(const json_t *base, const json_t *own)
     return merged;
 }
 
+/* Behind a script file the arguments are not known, and the engine may span several machines. */
+static void add_variables_of_one_machine(json_t *profile, const json_t *commands)
+{
+    const json_t *rule = json_object_get(profile, "oneMachine");
+    const json_t *flags = json_object_get(rule, "unlessFlags");
+    json_auto_t *arguments = command_line_find(commands, json_object_get(profile, "commands"));
+
+    if (!rule || !arguments)
+        return;
+    for (size_t i = 0; i < json_array_size(flags); i++)
+        if (arguments_have_flag(arguments, json_string_value(json_array_get(flags, i))))
+            return;
+    if (!profile_variables(profile))
+        json_object_set_new(profile, "variables", json_object());
+    json_object_update_missing(json_object_get(profile, "variables"),
+                               json_object_get(rule, "variables"));
+}
+
 int profile_find(const struct engine_choice *choice, const json_t *commands, json_t **ret_profile,
                  struct error *error)
 {
-    json_auto_t *base = NULL;
-    int r = choice->profile ? profile_check(choice->profile, error) : 0;
+    json_auto_t *base = NULL, *own = choice->profile ? profile_respell(choice->profile) : NULL;
+    int r = own ? profile_check(own, error) : 0;
 
     if (r >= 0)
         r = base_profile_find(choice, commands, &base, error);
     if (r < 0)
         return r;
-    *ret_profile = choice->profile ? profile_merge(base, choice->profile) : STEAL_PTR(base);
+    *ret_profile = own ? profile_merge(base, own) : STEAL_PTR(base);
+    add_variables_of_one_machine(*ret_profile, commands);
     return 0;
 }
 

@@ -43,7 +43,19 @@ const json_t *profile_variables(const json_t *profile);
 json_t *profile_setting(const json_t *profile, const struct hook_target *target,
                         const char *member);
 
-/* Applies a profile to a workload. Returns its recipe, a new reference:
+/* The same for a member whose flags may be repeated and have several values: a new array. */
+json_t *profile_values(const json_t *profile, const struct hook_target *target, const char *member);
+
+/* Returns the arguments that follow the engine's command, a new reference, or NULL. */
+json_t *profile_arguments(const json_t *profile, const struct hook_target *target);
+
+/* Refuses an engine that was started with a feature of the member `unsupported`.
+ * "engine-unsupported" */
+int profile_check_arguments(const json_t *profile, const struct hook_target *target,
+                            struct error *error);
+
+/* Applies a profile to a workload. `is_fresh`: it has had no traffic. Returns its recipe, a new
+ * reference:
  *
  *   engine         the name of the profile
  *   port, socket   optional, as in struct hook_target
@@ -60,7 +72,7 @@ json_t *profile_setting(const json_t *profile, const struct hook_target *target,
  *                  to numbers that may differ by `tolerance`
  *
  * All arrays are optional. */
-json_t *profile_recipe(const json_t *profile, const struct hook_target *target);
+json_t *profile_recipe(const json_t *profile, const struct hook_target *target, bool is_fresh);
 
 /* Checks a recipe that comes from a snapshot. "profile-invalid", "hook-invalid" */
 int recipe_check(const json_t *recipe, struct error *error);

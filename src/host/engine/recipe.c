@@ -71,12 +71,40 @@ static json_t *string_resolve(const struct hook_target *target, const json_t *ar
     return json_string(expanded);
 }
 
-json_t *profile_setting(const json_t *profile, const struct hook_target *target, const char *member)
+json_t *profile_arguments(const json_t *profile, const struct hook_target *target)
 {
     json_auto_t *commands = hook_target_commands(target);
-    json_auto_t *arguments = command_line_find(commands, json_object_get(profile, "commands"));
+
+    return command_line_find(commands, json_object_get(profile, "commands"));
+}
+
+json_t *profile_setting(const json_t *profile, const struct hook_target *target, const char *member)
+{
+    json_auto_t *arguments = profile_arguments(profile, target);
 
     return string_resolve(target, arguments, json_object_get(profile, member));
+}
+
+json_t *profile_values(const json_t *profile, const struct hook_target *target, const char *member)
+{
+    json_t *setting = json_object_get(profile, member), *values = json_array();
+    const json_t *variables = json_object_get(setting, "variables");
+    json_auto_t *engine = profile_arguments(profile, target);
+    json_auto_t *commands = engine ? json_build("[O]", engine) : hook_target_commands(target);
+
+    if (json_is_string(setting))
+        (void)json_array_append(values, setting);
+    for (size_t i = 0; i < json_array_size(commands); i++)
+        arguments_append_values(values, json_array_get(commands, i),
+                                json_object_get(setting, "flags"));
+    for (size_t i = 0; i < json_array_size(variables); i++) {
+        json_auto_t *name = json_build("[O]", json_array_get(variables, i));
+        CLEANUP(free_ptr) char *value = hook_target_setting(target, NULL, name);
+
+        if (value)
+            (void)json_array_append_new(values, json_string(value));
+    }
+    return values;
 }
 
 /* How the engine was started to serve its routes. Both are NULL by default. */
@@ -122,26 +150,8 @@ static void recipe_adapt(json_t *recipe, const struct route_style *style)
     action_adapt(json_object_get(json_object_get(recipe, "canary"), "request"), style);
 }
 
-/* The parsers of engines take "_" for "-". */
-static bool arguments_have_flag(const json_t *arguments, const char *flag)
-{
-    const json_t *argument;
-    size_t i;
-
-    json_array_foreach(arguments, i, argument)
-    {
-        const char *a = json_string_value(argument), *b = flag;
-
-        for (; a && *b && (*a == *b || (*a == '_' && *b == '-')); b++)
-            a++;
-        if (a && !*b && (!*a || *a == '='))
-            return true;
-    }
-    return false;
-}
-
 /* Some routes answer with success and do nothing, unless the engine has a flag. */
-static json_t *usable_methods(const json_t *methods, const json_t *commands)
+static json_t *usable_methods(const json_t *methods, const json_t *commands, bool is_fresh)
 {
     json_t *usable = json_array();
     const json_t *method;
@@ -156,13 +166,45 @@ static json_t *usable_methods(const json_t *methods, const json_t *commands)
         for (size_t k = 0; !has_flag && k < json_array_size(commands); k++)
             has_flag = arguments_have_flag(json_array_get(commands, k), flag);
         json_object_del(copy, "needsFlag");
-        if (has_flag)
+        json_object_del(copy, "needsTraffic");
+        if (has_flag && !(is_fresh && json_is_true(json_object_get(method, "needsTraffic"))))
             json_array_append(usable, copy);
     }
     return usable;
 }
 
-json_t *profile_recipe(const json_t *profile, const struct hook_target *target)
+static bool contains_any(const char *text, const json_t *parts)
+{
+    for (size_t i = 0; i < json_array_size(parts); i++)
+        if (strstr(text, json_string_value(json_array_get(parts, i))))
+            return true;
+    return false;
+}
+
+int profile_check_arguments(const json_t *profile, const struct hook_target *target,
+                            struct error *error)
+{
+    const json_t *rules = json_object_get(profile, "unsupported");
+    json_auto_t *arguments = rules ? profile_arguments(profile, target) : NULL;
+
+    for (size_t i = 0; i < json_array_size(rules); i++) {
+        const json_t *rule = json_array_get(rules, i), *only = json_object_get(rule, "only");
+        json_auto_t *values = json_array();
+
+        arguments_append_values(values, arguments, json_object_get(rule, "flags"));
+        for (size_t k = 0; k < json_array_size(values); k++) {
+            const char *value = json_string_value(json_array_get(values, k));
+
+            if ((!only || contains_any(value, only)) &&
+                !contains_any(value, json_object_get(rule, "except")))
+                return error_set(error, "engine-unsupported", 0, "The engine can't be saved: %s",
+                                 json_member_text(rule, "reason"));
+        }
+    }
+    return 0;
+}
+
+json_t *profile_recipe(const json_t *profile, const struct hook_target *target, bool is_fresh)
 {
     static const char *const copied[] = {"apiKey", "ready", "warmUp", "advice", "canary"};
     json_auto_t *commands = hook_target_commands(target);
@@ -184,7 +226,7 @@ json_t *profile_recipe(const json_t *profile, const struct hook_target *target)
         json_object_set_new(recipe, copied[i], json_deep_copy(json_object_get(profile, copied[i])));
     json_array_append(commands, arguments);
     if (methods)
-        json_object_set_new(recipe, "pause", usable_methods(methods, commands));
+        json_object_set_new(recipe, "pause", usable_methods(methods, commands, is_fresh));
     recipe_adapt(recipe, &(struct route_style){.prefix = prefix, .certificate = certificate});
     return recipe;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The model files that ANNOTATION_MODEL of a pod names (docs/stores.md). */
+/* The model files that ANNOTATION_MODEL of a pod names (docs/models.md). */
 #pragma once
 
 #include <stdbool.h>

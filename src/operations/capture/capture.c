@@ -523,6 +523,7 @@ static void capture_done(struct capture *capture)
     json_decref(capture->group.record);
     json_decref(capture->environment_names);
     json_decref(capture->resources);
+    json_decref(capture->hub_connections);
     snapshot_writer_free(snapshot->writer);
     close_fd(&snapshot->images);
     close_fd(&snapshot->stored);

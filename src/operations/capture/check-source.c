@@ -4,6 +4,7 @@
 #include "base/basic/fault.h"
 #include "base/basic/text.h"
 #include "data/store/store.h"
+#include "host/engine/hub-port.h"
 #include "operations/capture/container.h"
 #include "operations/capture/preflight.h"
 #include "operations/capture/steps.h"
@@ -12,6 +13,18 @@
 enum compression capture_shard_compression(const struct capture_request *request)
 {
     return store_directory(request->store) ? request->compression : COMPRESSION_NONE;
+}
+
+/* An engine has these connections also if the checkpoint runs no hooks. */
+static uint16_t find_hub_port(const struct capture *capture)
+{
+    struct hooks_options options = capture->request->hooks;
+    json_auto_t *profile = NULL;
+    struct hook_target target;
+
+    options.engine.name = options.engine.name ? options.engine.name : ENGINE_AUTO;
+    (void)hooks_find_profile(&options, capture->source.root, &target, &profile, NULL);
+    return json_object_get(profile, "model") ? hub_port_of(&target) : 0;
 }
 
 int capture_run_preflight(struct capture *capture, struct preflight_report *ret_report,
@@ -27,6 +40,7 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .leave_running = request->leave_running,
         .tcp = request->tcp,
         .skip_in_flight = request->skip_in_flight,
+        .hub_port = find_hub_port(capture),
         .ghost_limit = capture_ghost_limit(request),
         .rehearsal = request->rehearse != NULL,
         .compression = capture_shard_compression(request),
@@ -47,23 +61,30 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
     };
     int r = capture_gpus_describe(&capture->gpus, source, &preflight, error);
 
+    preflight.hub_connections = capture->hub_connections = json_array();
     capture_find_created_files(capture);
     return r < 0 ? r : preflight_run(&preflight, ret_report, error);
 }
 
+/* Each code gets one note. `snapshotctl preflight` lists all findings. */
 static void report_warnings(const struct capture_request *request,
                             const struct preflight_report *report)
 {
     for (size_t i = 0; i < report->count; i++) {
-        const struct preflight_finding *finding = &report->findings[i];
-        CLEANUP(free_ptr) char *text = NULL;
+        const char *code = report->findings[i].code;
+        struct similar_notes notes = {0};
 
         /* A group finds out later which connections lead to its members. */
-        if (finding->level != PREFLIGHT_WARN ||
-            (request->group && text_equal(finding->code, "tcp-outside")))
+        if (report->findings[i].level != PREFLIGHT_WARN || !preflight_is_first_of_kind(report, i) ||
+            (request->group && text_equal(code, "tcp-outside")))
             continue;
-        text = preflight_finding_text(finding);
-        reporter_notef(request->reporter, "%s [%s]", text, finding->code);
+        for (size_t k = i; k < report->count && report->findings[k].level == PREFLIGHT_WARN; k++) {
+            CLEANUP(free_ptr) char *text = preflight_finding_text(&report->findings[k]);
+
+            if (text_equal(report->findings[k].code, code))
+                similar_notes_add(&notes, "%s", text);
+        }
+        similar_notes_report(&notes, request->reporter, code);
     }
 }
 

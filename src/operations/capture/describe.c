@@ -11,6 +11,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "base/proc/processor.h"
+#include "data/model/record.h"
 #include "operations/capture/container.h"
 #include "operations/capture/steps.h"
 #include "operations/hooks/record.h"
@@ -175,7 +176,9 @@ json_t *capture_describe(const struct capture *capture)
     set_unless_empty(manifest, "environment_names", capture->environment_names);
     if (capture->resources)
         (void)json_object_set(manifest, "resources", capture->resources);
+    set_unless_empty(manifest, "hub_connections", capture->hub_connections);
     set_unless_empty(manifest, "remaps", capture->extra_state.remaps);
+    set_unless_empty(manifest, MODEL_RECORD_MEMBER, capture->models.records);
     (void)json_object_update(manifest, capture->extra_state.members);
     if (capture->source.container)
         (void)json_object_set_new(manifest, "container", capture_container_describe(capture));

@@ -27,13 +27,18 @@ static bool was_written_after(int fd, uint64_t usec)
            timestamp_usec(st.stx_mask & STATX_BTIME ? st.stx_btime : st.stx_ctime) > usec;
 }
 
+static bool was_written_by_container(const struct capture_container *container, int fd)
+{
+    return was_written_after(
+        fd, (uint64_t)process_start_date(process_start_time(container->view.pid)) / 1000);
+}
+
 static bool is_in_own_layer(const struct capture_container *container, const char *path, int fd)
 {
     CLEANUP(close_fd) int upper = -1;
 
     if (container->upper < 0)
-        return was_written_after(
-            fd, (uint64_t)process_start_date(process_start_time(container->view.pid)) / 1000);
+        return was_written_by_container(container, fd);
     upper = file_open_beneath(container->upper, path + 1, O_PATH, 0);
     return upper != -ENOENT;
 }
@@ -67,6 +72,22 @@ static const char *find_path_obstacle(const struct capture_source *source, const
         ours.st_ino == theirs.st_ino)
         return NULL;
     return "is on a mount that only the workload has";
+}
+
+/* The digest of an image stands for its files. An init container may fill an emptyDir, and a new
+ * pod has that again, but not what the container itself has written there. */
+bool capture_model_file_is_own(const struct capture *capture, const char *path, int fd)
+{
+    const struct capture_source *source = &capture->source;
+    const struct container_view *view = source->container ? &source->container->view : NULL;
+    const struct mount *mount = view ? mount_table_find_path(&view->mounts, path) : NULL;
+
+    if (!view)
+        return find_path_obstacle(source, path, fd) != NULL;
+    if (!mount || view->roles[mount - view->mounts.mounts] == MOUNT_ROOT)
+        return true;
+    return find_container_obstacle(source->container, path, fd) &&
+           was_written_by_container(source->container, fd);
 }
 
 /* If only a link on the way would be missing, the file gets its `real` path. */

@@ -8,8 +8,10 @@
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 #include "data/model/lookup.h"
+#include "data/model/refer.h"
 #include "data/store/tree.h"
 #include "host/engine/model-paths.h"
+#include "operations/capture/loaded-models.h"
 #include "operations/capture/model-choice.h"
 #include "operations/capture/steps.h"
 
@@ -65,30 +67,42 @@ static char *absolute_for_process(pid_t pid, int root, const char *path)
                      : NULL;
 }
 
-/* Outside a container, a relative path is the caller's, like all others of a command line. */
-static int open_named_models(struct capture *capture, const struct file_opener *opener,
-                             struct error *error)
+/* Outside a container, a relative path is the caller's, like all others of a command line. A shell
+ * leaves the "~" of --model=~/PATH as it is. */
+static char *absolute_named_path(const struct capture_source *source, int root, const char *path)
 {
-    const struct capture_source *source = &capture->source;
-    const pid_t pid = source->container ? capture_source_main(source)->pid : getpid();
+    const char *home = source->container ? NULL : getenv("HOME");
+
+    if (home && home[0] == '/' && text_starts_with(path, "~/"))
+        return text_format("%s%s", home, path + 1);
+    return absolute_for_process(source->container ? capture_source_main(source)->pid : getpid(),
+                                root, path);
+}
+
+static int open_named_models(struct capture *capture, const struct file_opener *opener,
+                             bool records, struct error *error)
+{
     int r = 0;
 
     for (const char *const *path = capture->request->models; r == 0 && *path; path++) {
-        CLEANUP(free_ptr) char *absolute = absolute_for_process(pid, opener->root, *path);
+        CLEANUP(free_ptr)
+        char *absolute = absolute_named_path(&capture->source, opener->root, *path);
 
         if (!absolute || !**path)
             return error_set(error, "model-path", EINVAL, "Name the model '%s' by an absolute path",
                              *path);
         r = model_set_add_path(&capture->models.set, opener, absolute, NULL, error);
+        if (r == 0 && records)
+            capture_record_named_model(capture, opener, absolute);
     }
     return r;
 }
 
 /* A script may have changed its directory before it started the engine. -ENOENT: not there. */
-static int open_candidate(struct capture *capture, const struct file_opener *opener,
-                          const char *path, const char *revision, struct error *error)
+static int list_candidate(const struct process_tree *tree, const struct file_opener *opener,
+                          const char *path, const char *revision, struct model_listing *listing,
+                          struct error *error)
 {
-    const struct process_tree *tree = &capture->source.tree;
     CLEANUP(free_ptr) char *tried = NULL;
     int r = -ENOENT;
 
@@ -98,54 +112,101 @@ static int open_candidate(struct capture *capture, const struct file_opener *ope
 
         if (!absolute || text_equal(absolute, tried))
             continue;
-        r = model_set_add_path(&capture->models.set, opener, absolute, revision, error);
+        model_listing_done(listing);
+        r = model_listing_read(listing, opener, absolute, revision, error);
+        if (r == -ENAMETOOLONG || (r == 0 && listing->count == 0))
+            r = -ENOENT;
         free(tried);
         tried = STEAL_PTR(absolute);
     }
     return r;
 }
 
-static void open_engine_model(struct capture *capture, const struct file_opener *opener,
-                              const json_t *model)
+/* Lists the first of `paths` that has files. -ENOENT: none has. */
+static int list_candidates(const struct capture *capture, const struct file_opener *opener,
+                           const json_t *paths, const char *revision, struct model_listing *listing,
+                           struct error *error)
 {
+    int r = -ENOENT;
+
+    for (size_t i = 0; r == -ENOENT && i < json_array_size(paths); i++)
+        r = list_candidate(&capture->source.tree, opener,
+                           json_string_value(json_array_get(paths, i)), revision, listing, error);
+    return r;
+}
+
+/* A file that can't be searched, such as a pointer of Git LFS, does not cost the others. */
+static void open_listed_weights(struct capture_models *models, struct model_listing *listing)
+{
+    for (size_t i = 0; i < listing->count; i++) {
+        struct listed_file *file = &listing->files[i];
+        CLEANUP(error_done) struct error failure = ERROR_INIT;
+        CLEANUP(free_ptr) char *path = model_listing_path(listing, file);
+
+        if (file->fd >= 0 && (file->form || text_equal(path, listing->path)) &&
+            model_set_add_file(&models->set, path, steal_fd(&file->fd), &failure) < 0 &&
+            !models->unused)
+            models->unused = text_copy(failure.message);
+    }
+    if (models->set.count == 0 && !models->unused)
+        models->unused =
+            text_format("%s has no tensors in safetensors or GGUF files", listing->path);
+}
+
+/* Returns why the model was not found, or NULL. */
+static char *open_engine_model(struct capture *capture, const struct file_opener *opener,
+                               const json_t *model, bool refers)
+{
+    CLEANUP(model_listing_done) struct model_listing listing = {0};
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     const char *name = json_string_value(json_object_get(model, "name"));
     const char *revision = json_string_value(json_object_get(model, "revision"));
-    const json_t *paths = json_object_get(model, "paths");
-    struct capture_models *models = &capture->models;
-    int r = -ENOENT;
+    int r = list_candidates(capture, opener, json_object_get(model, "paths"), revision, &listing,
+                            &failure);
 
     /* A URL may contain a password, so it is never shown. */
-    if (!name || strstr(name, "://")) {
-        models->unused = text_copy("the command line of the engine names no model file");
-        return;
-    }
-    for (size_t i = 0; r == -ENOENT && i < json_array_size(paths); i++)
-        r = open_candidate(capture, opener, json_string_value(json_array_get(paths, i)), revision,
-                           &failure);
-    if (r == 0)
-        return;
-    model_set_done(&models->set);
-    models->unused = r == -ENOENT ? text_format("found no files of the model %.200s", name)
-                                  : text_copy(failure.message);
+    if (r < 0 && (!name || strstr(name, "://")))
+        return text_copy("the command line of the engine names no model file");
+    if (r < 0)
+        return r == -ENOENT ? text_format("found no files of the model %.200s", name)
+                            : text_copy(failure.message);
+    capture_record_engine_model(capture, opener, &listing, revision);
+    if (refers)
+        open_listed_weights(&capture->models, &listing);
+    return NULL;
 }
 
-/* Returns what profile_model_paths() does, or NULL if no profile applies. */
-static json_t *find_engine_model(const struct capture *capture)
+/* `files`: from profile_model_files(). */
+static void record_engine_files(struct capture *capture, const struct file_opener *opener,
+                                const json_t *files)
+{
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        CLEANUP(model_listing_done) struct model_listing listing = {0};
+        CLEANUP(error_done) struct error failure = ERROR_INIT;
+        int r =
+            list_candidates(capture, opener, json_array_get(files, i), NULL, &listing, &failure);
+
+        if (r == 0)
+            capture_record_engine_model(capture, opener, &listing, NULL);
+        else if (r != -ENOENT)
+            capture_note_unchecked_model(capture, failure.message);
+    }
+}
+
+/* Sets what profile_model_paths() and profile_model_files() return, if a profile applies. */
+static void find_engine_models(const struct capture *capture, json_t **ret_model,
+                               json_t **ret_files)
 {
     const struct hooks_options *options = &capture->request->hooks;
-    const struct hook_target target = {.pid = capture->source.root,
-                                       .arguments = options->arguments,
-                                       .environment = options->environment};
-    json_auto_t *commands = NULL, *profile = NULL;
+    json_auto_t *profile = NULL;
+    struct hook_target target;
 
-    if (capture->request->skip_engine_model || capture->before_hooks || !hooks_are_chosen(options))
-        return NULL;
-    commands = hook_target_commands(&target);
     /* The hooks have reported an invalid profile. */
-    if (profile_find(&options->engine, commands, &profile, NULL) < 0 || !profile)
-        return NULL;
-    return profile_model_paths(profile, &target);
+    if (capture->before_hooks || !hooks_are_chosen(options) ||
+        hooks_find_profile(options, capture->source.root, &target, &profile, NULL) < 0 || !profile)
+        return;
+    *ret_model = profile_model_paths(profile, &target);
+    *ret_files = profile_model_files(profile, &target);
 }
 
 int capture_models_open(struct capture *capture, struct error *error)
@@ -153,36 +214,53 @@ int capture_models_open(struct capture *capture, struct error *error)
     CLEANUP(workload_access_done)
     struct workload_access access = {.opener = {.root = -1, .user_namespace = -1}};
     const bool named = capture->request->models && capture->request->models[0];
-    json_auto_t *engine_model = named ? NULL : find_engine_model(capture);
+    const bool refers = !named && !capture->request->skip_engine_model;
+    json_auto_t *model = NULL, *files = NULL;
+    CLEANUP(free_ptr) char *problem = NULL;
     int r;
 
-    if (!named && !engine_model)
+    find_engine_models(capture, &model, &files);
+    if (!named && !model && json_array_size(files) == 0)
         return 0;
     r = workload_access_read(capture_source_main(&capture->source)->pid, &access,
                              named ? error : NULL);
-    if (named && r == 0)
-        r = open_named_models(capture, &access.opener, error);
-    else if (r == 0)
-        open_engine_model(capture, &access.opener, engine_model);
-    else if (!named)
-        capture->models.unused = text_copy("can't read the root directory of the workload");
-    if (r == 0)
+    if (r < 0)
+        problem = text_copy("can't read the root directory of the workload");
+    else if (model)
+        problem = open_engine_model(capture, &access.opener, model, refers);
+    /* A name may stand for more than the engine has loaded, so the profile's knowledge is better.
+     */
+    if (r == 0 && named)
+        r = open_named_models(capture, &access.opener,
+                              !capture->before_hooks && (!model || problem), error);
+    if (problem && refers)
+        capture->models.unused = text_format("%s, so a restore won't notice a newer one", problem);
+    else if (problem && !named)
+        capture_note_unchecked_model(capture, problem);
+    if (r == 0) {
+        record_engine_files(capture, &access.opener, files);
         capture_models_choose(capture, access.opener.root, named);
+    }
+    similar_notes_report(&capture->models.unchecked, capture->request->reporter, "model-unchecked");
+    similar_notes_report(&capture->models.late, capture->request->reporter, "model-changed");
     return named ? r : 0;
 }
 
-static void note_few_weights(const struct capture *capture, uint64_t found)
+static void note_few_weights(const struct capture *capture, const struct found_weights *weights)
 {
     const struct model_set *set = &capture->models.set;
     const uint64_t all = model_set_tensor_bytes(set);
-    CLEANUP(free_ptr) char *found_text = text_bytes(found), *all_text = text_bytes(all);
+    CLEANUP(free_ptr) char *found_text = text_bytes(weights->found), *all_text = text_bytes(all);
 
-    if (found < all / EXPECTED_PART || found == 0)
+    if (weights->referred < all / EXPECTED_PART || weights->referred == 0)
         reporter_notef(capture->request->reporter,
-                       "Found %s of the %s of tensors in %s%s in the memory of the workload "
+                       "Found %s of the %s of tensors in %s%s in the memory of the workload%s "
                        "[model-unused]",
                        found_text, all_text, set->files[0].path,
-                       set->count > 1 ? " and other files" : "");
+                       set->count > 1 ? " and other files" : "",
+                       weights->found > 0 && weights->referred == 0
+                           ? ". That is too little to refer to, so it is stored"
+                           : "");
 }
 
 static void note_unused_model(const struct capture *capture, const char *reason)
@@ -197,7 +275,7 @@ int capture_models_refer(struct capture *capture, struct error *error)
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     CLEANUP(tree_done) struct tree tree = TREE_INIT;
     struct capture_models *models = &capture->models;
-    uint64_t found = 0;
+    struct found_weights weights = {0};
     int r;
 
     if (models->unused)
@@ -209,9 +287,10 @@ int capture_models_refer(struct capture *capture, struct error *error)
      * that they have earned. */
     (void)tree_read(snapshot_writer_directory(capture->snapshot.writer), &tree, NULL);
     models->search_bytes = 4 * tree_allocated(&tree) + 2 * model_set_tensor_bytes(&models->set);
-    r = snapshot_writer_refer(capture->snapshot.writer, &models->set, &progress, &found, &failure);
+    r = snapshot_writer_refer(capture->snapshot.writer, &models->set, &progress, &weights,
+                              &failure);
     if (r == 0) {
-        note_few_weights(capture, found);
+        note_few_weights(capture, &weights);
     } else if (error_is(&failure, "model-changed")) { /* the bulk data is as before */
         note_unused_model(capture, failure.message);
         r = 0;
@@ -225,6 +304,7 @@ int capture_models_refer(struct capture *capture, struct error *error)
 void capture_models_done(struct capture_models *models)
 {
     model_set_done(&models->set);
+    json_decref(models->records);
     free(models->unused);
     *models = (struct capture_models){0};
 }

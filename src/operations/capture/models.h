@@ -1,20 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The model files to which the snapshot refers, instead of storing weights (docs/stores.md). */
+/* The model files for which the snapshot is valid, and to which it refers instead of storing
+ * weights (docs/models.md). */
 #pragma once
 
+#include <jansson.h>
+
 #include "base/basic/error.h"
+#include "base/basic/reporter.h"
 #include "data/model/model-set.h"
 
 struct capture;
 
 struct capture_models {
     struct model_set set;
+    json_t *records;                      /* data/model/record.h; or NULL */
+    struct similar_notes unchecked, late; /* operations/capture/loaded-models.h */
     char *unused;          /* why a model or a file is not in the set, for a note; or NULL */
     uint64_t search_bytes; /* what the search may read and write; 0 before it begins */
 };
 
 /* Opens the files that the request names, or else those of the engine, and keeps the ones that a
- * target will have. Changes nothing. Errors, only for named ones: "model-path", "model-format". */
+ * target will have. Records what the engine has loaded. Changes nothing.
+ * Errors, only for named ones: "model-path", "model-format". */
 int capture_models_open(struct capture *capture, struct error *error);
 
 /* Replaces the weights in the complete bulk data by references, and reports the notes. */

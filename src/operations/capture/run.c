@@ -119,7 +119,7 @@ static int wake_after_success(struct capture_series *series, struct capture_resu
     return 0;
 }
 
-/* A source that stays asleep matters more than the failure of its checkpoint. */
+/* A source that stays asleep or answers wrongly matters more than the failure of its checkpoint. */
 static int wake_after_failure(struct capture_series *series, int result, struct error *failure)
 {
     CLEANUP(error_done) struct error problem = ERROR_INIT;
@@ -127,7 +127,7 @@ static int wake_after_failure(struct capture_series *series, int result, struct 
 
     if (source_hooks_wake(series->hooks, &problem) == 0 || error_is(&problem, "process-gone"))
         return result;
-    return error_set(failure, "source-asleep", 0, "%s. The checkpoint had failed before: %s [%s]",
+    return error_set(failure, problem.code, 0, "%s. The checkpoint had failed before: %s [%s]",
                      problem.message, cause, failure->code);
 }
 

@@ -82,6 +82,7 @@ struct capture {
     struct leaf watchdog;      /* until the source continues or ends (host/workload/watchdog.h) */
     json_t *environment_names; /* of the main process (operations/capture/environment.h), or NULL */
     json_t *resources;         /* host/state/resources.h, or NULL */
+    json_t *hub_connections;   /* operations/capture/preflight.h, or NULL */
     bool uploads;              /* all files are sealed, and only the store has work left */
     bool complete;             /* the snapshot is published, and stays */
     bool before_hooks;         /* only a check, of a source that is not prepared yet */

@@ -72,11 +72,11 @@ static char *excerpt_of(const json_t *value)
 static int report_difference(const char *pointer, const json_t *expected, const json_t *actual,
                              struct error *error)
 {
-    CLEANUP(free_ptr) char *of_source = excerpt_of(expected), *of_copy = excerpt_of(actual);
+    CLEANUP(free_ptr) char *before = excerpt_of(expected), *now = excerpt_of(actual);
 
     return error_set(error, "canary-differs", 0,
-                     "The copy answers the canary with %s%s%.100s, but its source answered %s",
-                     of_copy, *pointer ? " at " : "", pointer, of_source);
+                     "It answers the canary with %s%s%.100s, but answered %s before the checkpoint",
+                     now, *pointer ? " at " : "", pointer, before);
 }
 
 int canary_compare(const json_t *canary, const json_t *expected, json_t *answer,

@@ -26,8 +26,10 @@ static int ask_copy(struct hook_sequence *sequence, const struct hooks_record *r
     json_auto_t *answer = NULL;
     int r = hook_sequence_ask(sequence, json_object_get(canary, "request"), &answer, &failure);
 
-    if (r == 0)
-        return canary_compare(canary, record->expected, answer, error);
+    if (r == 0) {
+        r = canary_compare(canary, record->expected, answer, error);
+        return r < 0 ? error_wrap(error, r, "The copy is not like its source") : 0;
+    }
     if (!hook_error_is_interruption(&failure))
         return error_set(error, "canary-silent", 0, "The copy did not answer the canary: %s",
                          failure.message);

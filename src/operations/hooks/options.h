@@ -26,6 +26,8 @@ struct hooks_options {
     struct engine_choice engine;           /* of a checkpoint */
     const json_t *arguments, *environment; /* as in struct hook_target */
     bool skip_canary;
+    bool is_fresh; /* the source has had no traffic */
+    bool is_gated; /* and gets none before HOOKS_AWAKE, which a wrong answer therefore prevents */
     bool notes_waits; /* somebody watches, and wants to know why the source is not ready */
     /* `pid` and `inner_pid`: the first process of the copy, from HOOKS_RUNNING on. */
     void (*on_stage)(void *context, enum hooks_stage stage, pid_t pid, pid_t inner_pid);

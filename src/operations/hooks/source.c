@@ -38,17 +38,37 @@ struct source_hooks *source_hooks_new(const struct hooks_options *options, pid_t
     return hooks;
 }
 
+int hooks_find_profile(const struct hooks_options *options, pid_t pid,
+                       struct hook_target *ret_target, json_t **ret_profile, struct error *error)
+{
+    const struct hook_target target = {
+        .pid = pid, .arguments = options->arguments, .environment = options->environment};
+    json_auto_t *commands = hook_target_commands(&target);
+
+    *ret_target = target;
+    return profile_find(&options->engine, commands, ret_profile, error);
+}
+
+static int check_engine_arguments(const struct hooks_options *options, pid_t pid,
+                                  struct error *error)
+{
+    json_auto_t *profile = NULL;
+    struct hook_target target;
+    int r = hooks_find_profile(options, pid, &target, &profile, error);
+
+    return r < 0 ? r : profile_check_arguments(profile, &target, error);
+}
+
 /* `*ret_recipe` is a new reference, or NULL if no profile applies. */
 static int find_recipe(const struct hooks_options *options, pid_t pid, json_t **ret_recipe,
                        struct error *error)
 {
-    const struct hook_target target = {
-        .pid = pid, .arguments = options->arguments, .environment = options->environment};
-    json_auto_t *commands = hook_target_commands(&target), *profile = NULL;
-    int r = profile_find(&options->engine, commands, &profile, error);
+    json_auto_t *profile = NULL;
+    struct hook_target target;
+    int r = hooks_find_profile(options, pid, &target, &profile, error);
 
     if (r == 0)
-        *ret_recipe = profile ? profile_recipe(profile, &target) : NULL;
+        *ret_recipe = profile ? profile_recipe(profile, &target, options->is_fresh) : NULL;
     return r;
 }
 
@@ -69,6 +89,8 @@ int source_hooks_await_ready(struct source_hooks *hooks, struct error *error)
     int r = find_recipe(options, hooks->pid, &hooks->recipe, error);
 
     if (r == 0)
+        r = check_engine_arguments(options, hooks->pid, error);
+    if (r == 0)
         r = hooks_record_check_secrets(hooks->recipe, error);
     if (r < 0)
         return r;
@@ -81,7 +103,10 @@ int source_hooks_await_ready(struct source_hooks *hooks, struct error *error)
     hooks->sequence.target.waits = options->notes_waits ? hooks->phases->reporter : NULL;
     r = run_hook(hooks, "ready", "ready", error);
     hooks->sequence.target.waits = NULL;
-    return r < 0 ? error_wrap(error, r, "The workload did not get ready") : 0;
+    if (r < 0)
+        return error_wrap(error, r, "The workload did not get ready");
+    /* Only an engine that runs shows the arguments that a script has given it. */
+    return check_engine_arguments(options, hooks->pid, error);
 }
 
 int source_hooks_warm_up(struct source_hooks *hooks, struct error *error)
@@ -181,7 +206,8 @@ int source_hooks_prepare(struct source_hooks *hooks, struct error *error)
     const struct waker_plan plan = {.options = options,
                                     .sequence = &hooks->sequence,
                                     .methods = json_object_get(hooks->recipe, "pause"),
-                                    .canary = hooks->expected ? canary_request(hooks) : NULL,
+                                    .canary = json_object_get(hooks->recipe, "canary"),
+                                    .expected = hooks->expected,
                                     .lock = hooks->lock};
     /* The waker also reports HOOKS_AWAKE, so it exists before the caller hears of HOOKS_WARM. */
     int r = waker_start(&hooks->waker, &plan, error);

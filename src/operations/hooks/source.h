@@ -16,13 +16,18 @@ struct source_hooks;
 /* Whether the options name an engine or a profile. */
 bool hooks_are_chosen(const struct hooks_options *options);
 
+/* Finds the profile of the workload with this first process, as profile_find() does. The target
+ * borrows from the options. */
+int hooks_find_profile(const struct hooks_options *options, pid_t pid,
+                       struct hook_target *ret_target, json_t **ret_profile, struct error *error);
+
 /* `pid` is as in struct hook_target. `lock` is an open file that keeps other checkpoints away.
  * Everything is borrowed. */
 struct source_hooks *source_hooks_new(const struct hooks_options *options, pid_t pid, int lock,
                                       struct phases *phases);
 
 /* The steps before a checkpoint, in this order. Errors: those of profile_find() and of
- * hook_action_run(), "hook-secret" and "canary-failed". */
+ * hook_action_run(), "engine-unsupported", "hook-secret" and "canary-failed". */
 int source_hooks_await_ready(struct source_hooks *hooks, struct error *error);
 int source_hooks_warm_up(struct source_hooks *hooks, struct error *error);
 int source_hooks_ask_canary(struct source_hooks *hooks, struct error *error);
@@ -37,7 +42,8 @@ void source_hooks_begin_wake(struct source_hooks *hooks);
 /* Whether that was called: then the source is not prepared any more. */
 bool source_hooks_wake_has_begun(const struct source_hooks *hooks);
 
-/* Waits until the source is awake. Errors: "source-asleep"; "process-gone" if it has ended. */
+/* Waits until the source is awake. Errors: "source-asleep", "canary-differs"; "process-gone" if it
+ * has ended. */
 int source_hooks_wake(struct source_hooks *hooks, struct error *error);
 
 /* Without source_hooks_wake(), the source must have ended. `hooks` may be NULL. */

@@ -24,6 +24,7 @@
 #include "base/basic/text.h"
 #include "base/proc/ending.h"
 #include "base/proc/tree.h"
+#include "operations/hooks/canary.h"
 
 enum { ORDER_PREPARE = 'p', ORDER_WAKE = 'w', NO_METHOD = -1 };
 
@@ -31,6 +32,7 @@ enum {
     MESSAGE_MAXIMUM = 128 << 10,
     WAKE_TRIES = 3,
     WAKE_PAUSE_MSEC = 250,
+    BROKEN_CANARY_SECONDS = 2,
     STOPPED_STEP_MSEC = 50,
     STOPPED_REPORT_SECONDS = 30,
     TICK_MSEC = 100,
@@ -42,6 +44,7 @@ struct waker_process {
     struct waker waker;
     int socket, owner; /* `owner`: a pidfd */
     size_t not_begun;  /* actions at the end of a prepare that has failed */
+    bool broken;       /* the source has answered with a status of `fatal` */
     bool guesses;      /* the method may not be the one with which the source was prepared */
 };
 
@@ -99,6 +102,7 @@ static int continue_prepare(struct waker_process *self, const json_t *actions, i
         if (i > 0)
             result = hook_sequence_ask(sequence, json_array_get(actions, i), NULL, error);
         result = hook_sequence_excuse(sequence, json_array_get(actions, i), result, error);
+        self->broken |= result == -ENOTRECOVERABLE;
         self->not_begun = json_array_size(actions) - 1 - i;
         if (result < 0)
             break;
@@ -181,11 +185,33 @@ static int await_running_source(struct waker_process *self, struct error *error)
     return error_set(error, "process-gone", ESRCH, "Process %d has ended", (int)pid);
 }
 
-static int ask_repeatedly(struct waker_process *self, const json_t *action, struct error *error)
+/* An engine that has declared itself broken stays so. Its answers may look like those of one that
+ * is busy, so an action does not wait for another one. */
+static int ask_source(struct waker_process *self, const json_t *action, json_t **ret_answer,
+                      struct error *error)
+{
+    json_auto_t *asked = json_deep_copy(action);
+    int r;
+
+    if (self->broken) {
+        (void)json_object_del(asked, "repeat");
+        (void)json_object_del(asked, "repeatAlways");
+    }
+    r = hook_sequence_ask(self->waker.plan.sequence, asked, ret_answer, error);
+    self->broken |= r == -ENOTRECOVERABLE;
+    return r;
+}
+
+/* With `expected`, the action is the canary's request, and a wrong answer is a failure. */
+static int ask_repeatedly(struct waker_process *self, const json_t *action, const json_t *expected,
+                          struct error *error)
 {
     for (unsigned tries = 1;; tries++) {
-        int r = hook_sequence_ask(self->waker.plan.sequence, action, NULL, error);
+        json_auto_t *answer = NULL;
+        int r = ask_source(self, action, &answer, error);
 
+        if (r == 0 && expected)
+            r = canary_compare(self->waker.plan.canary, expected, answer, error);
         if (r == 0 || tries == WAKE_TRIES || error_is(error, "hook-missing") ||
             source_has_ended(&self->waker))
             return r;
@@ -207,7 +233,7 @@ static int run_wake_actions(struct waker_process *self, struct error *error)
     for (size_t i = mirrored ? self->not_begun : 0; i < json_array_size(actions); i++) {
         CLEANUP(error_done) struct error failure = ERROR_INIT;
         const json_t *action = json_array_get(actions, i);
-        int r = ask_repeatedly(self, action, &failure);
+        int r = ask_repeatedly(self, action, NULL, &failure);
 
         if (self->guesses && i == 0 && source_did_nothing(&failure)) {
             self->waker.method = NULL;
@@ -240,24 +266,53 @@ int waker_recover(struct hook_sequence *sequence, const json_t *methods, struct 
     return 0;
 }
 
+static int ask_source_canary(struct waker_process *self, bool has_woken, struct error *error)
+{
+    const struct waker_plan *plan = &self->waker.plan;
+    json_auto_t *request = json_deep_copy(json_object_get(plan->canary, "request"));
+
+    if (self->broken && !has_woken)
+        (void)json_object_set_new(request, "timeoutSeconds", json_integer(BROKEN_CANARY_SECONDS));
+    hook_sequence_use_key(plan->sequence, NULL);
+    return ask_repeatedly(self, request, plan->expected, error);
+}
+
+/* Other requests may run beside the canary and change its roundings, unless the source is gated. */
+static int report_wrong_source(const struct waker_process *self, const struct error *difference,
+                               struct error *error)
+{
+    const struct waker_plan *plan = &self->waker.plan;
+
+    if (plan->options->is_gated)
+        return error_set(error, "canary-differs", 0, "The source is not as before: %s",
+                         difference->message);
+    reporter_notef(
+        plan->sequence->reporter,
+        "The source is not as before, so check it or start it again: %s [canary-differs]",
+        difference->message);
+    return 0;
+}
+
 static int wake_source(struct waker_process *self, struct error *error)
 {
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     const struct waker *waker = &self->waker;
+    const bool has_actions = json_array_size(json_object_get(waker->method, "prepare")) > 0 ||
+                             json_array_size(method_source_wake(waker->method)) > 0;
     int r = await_running_source(self, error);
 
-    if (r < 0 || (json_array_size(json_object_get(waker->method, "prepare")) == 0 &&
-                  json_array_size(method_source_wake(waker->method)) == 0))
+    if (r < 0 || (!has_actions && !waker->plan.options->is_gated))
         return r;
     r = run_wake_actions(self, &failure);
     /* The canary shows that the source serves. A request can crash an engine that is known to
-     * sleep. Its answer is not compared: other requests may run beside it. */
-    if (waker->plan.canary && (r == 0 || !waker->prepared)) {
+     * sleep. */
+    if (waker->plan.expected && (r == 0 || !waker->prepared)) {
         error_done(&failure);
-        hook_sequence_use_key(waker->plan.sequence, NULL);
-        r = ask_repeatedly(self, waker->plan.canary, &failure);
+        r = ask_source_canary(self, r == 0, &failure);
     }
     set_method(self, NO_METHOD);
+    if (error_is(&failure, "canary-differs"))
+        return report_wrong_source(self, &failure, error);
     return r == 0 ? 0
                   : error_set(error, "source-asleep", 0, "The source could not be woken: %s",
                               failure.message);

@@ -14,7 +14,8 @@ struct waker_plan {
     const struct hooks_options *options;
     struct hook_sequence *sequence; /* its values and notes come back from the waker */
     const json_t *methods;          /* `pause` of the recipe, or NULL */
-    const json_t *canary;           /* a request that the source answers when awake, or NULL */
+    const json_t *canary;           /* that of the recipe, or NULL */
+    const json_t *expected;         /* from its answers before the prepare, or NULL */
     int lock;                       /* keeps other checkpoints away until the source is awake */
 };
 
@@ -41,7 +42,8 @@ int waker_prepare(struct waker *waker, struct error *error);
 void waker_begin_wake(struct waker *waker);
 
 /* Waits until the source is awake. Errors: "process-gone" if it has ended before the wake, else
- * "source-asleep". If it is still stopped, the waker stays until it continues. */
+ * "source-asleep", or "canary-differs" for one that is gated. If it is still stopped, the waker
+ * stays until it continues. */
 int waker_finish(struct waker *waker, struct error *error);
 
 /* Ends the waker of a source that has ended. */

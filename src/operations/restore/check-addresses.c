@@ -70,6 +70,7 @@ struct address_choice {
     struct network_move moves[NETWORK_MOVES_MAXIMUM];
     size_t count, given_count;
     enum foreign_policy foreign;
+    const json_t *dispensable; /* as in struct network_plan */
 };
 
 static void address_choice_done(struct address_choice *choice)
@@ -93,6 +94,7 @@ static bool is_restored_connection(const struct address_choice *choice,
                                    const struct saved_socket *socket)
 {
     return choice->restore->common.tcp != TCP_CLOSE &&
+           !saved_socket_is_listed(socket, choice->dispensable) &&
            (socket->role == ROLE_INSIDE || choice->foreign == FOREIGN_KEEP);
 }
 
@@ -119,7 +121,8 @@ static enum foreign_policy choose_foreign_policy(struct address_choice *choice)
     for (size_t i = 0; i < choice->saved.count; i++) {
         const struct saved_socket *socket = &choice->saved.sockets[i];
 
-        if (socket->role == ROLE_FOREIGN && !stays_reachable(choice, socket))
+        if (socket->role == ROLE_FOREIGN && !saved_socket_is_listed(socket, choice->dispensable) &&
+            !stays_reachable(choice, socket))
             return FOREIGN_CLOSE;
     }
     return FOREIGN_KEEP;
@@ -248,6 +251,8 @@ static int choose_addresses(struct address_choice *choice, struct error *error)
     if (getifaddrs(&choice->machine) < 0)
         return error_set(error, "system", errno, "Can't list the addresses of this machine");
     choice->count = choice->given_count;
+    choice->dispensable =
+        json_object_get(snapshot_manifest(choice->restore->common.snapshot), "hub_connections");
     choice->foreign = choose_foreign_policy(choice);
     r = check_given_moves(choice, error);
     if (r == 0)
@@ -323,6 +328,7 @@ static int adapt_tree_network(struct address_choice *choice, int images, struct 
                  .move_count = choice->count,
                  .drops_connections = restore->common.tcp == TCP_CLOSE,
                  .foreign = choice->foreign,
+                 .dispensable = choice->dispensable,
                  .conflicts = &conflicts},
         .enter = own ? enter_own_network : NULL,
         .context = restore};

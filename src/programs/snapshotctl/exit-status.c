@@ -58,6 +58,7 @@ static const struct meaning meanings[] = {
     {"socket-taken", STATUS_REFUSED},
     {"address-missing", STATUS_REFUSED},
     {"connection-taken", STATUS_REFUSED},
+    {"engine-unsupported", STATUS_REFUSED},
     {"file-changed", STATUS_REFUSED},
     {"model-changed", STATUS_REFUSED},
     {"model-missing", STATUS_REFUSED},

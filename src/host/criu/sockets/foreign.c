@@ -208,6 +208,10 @@ int network_close_foreign(struct saved_sockets *saved, int images, int output,
 
         if (socket->role == ROLE_INSIDE)
             summary->inside++;
+        if (saved_socket_is_listed(socket, plan->dispensable)) {
+            r = close_socket(&closing, socket, error);
+            continue;
+        }
         if (socket->role != ROLE_FOREIGN || plan->foreign == FOREIGN_KEEP)
             continue;
         r = plan->foreign == FOREIGN_REFUSE ? refuse_connection(socket, error)

@@ -456,3 +456,12 @@ bool saved_socket_needs_address(const struct saved_socket *socket)
 {
     return socket->role != ROLE_UNIX && is_bound(socket) && !exists_everywhere(socket);
 }
+
+bool saved_socket_is_listed(const struct saved_socket *socket, const json_t *inodes)
+{
+    for (size_t i = 0; socket->role == ROLE_FOREIGN && i < json_array_size(inodes); i++) {
+        if (json_integer_value(json_array_get(inodes, i)) == saved_inet(socket)->inode)
+            return true;
+    }
+    return false;
+}

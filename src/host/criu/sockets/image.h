@@ -2,6 +2,7 @@
 /* The sockets in files.img, and which of them are connected to each other. */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -108,3 +109,6 @@ static inline bool unix_socket_is_bound(const Criu__UnixSocket *socket)
     return socket->type == SOCK_DGRAM ? !unix_socket_is_external(socket)
                                       : socket->state != SAVED_ESTABLISHED;
 }
+
+/* Whether it is a connection to others whose inode is in the array, which may be NULL. */
+bool saved_socket_is_listed(const struct saved_socket *socket, const json_t *inodes);

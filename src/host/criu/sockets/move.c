@@ -136,7 +136,8 @@ static void move_peer(struct saved_socket *socket, const struct network_plan *pl
 static bool is_not_moved(const struct saved_socket *socket, const struct network_plan *plan)
 {
     return socket->role == ROLE_UNIX || socket->role == ROLE_DROPPED ||
-           (socket->role == ROLE_FOREIGN && plan->foreign == FOREIGN_CLOSE);
+           (socket->role == ROLE_FOREIGN && plan->foreign == FOREIGN_CLOSE) ||
+           saved_socket_is_listed(socket, plan->dispensable);
 }
 
 static int move_socket(struct saved_socket *socket, const struct network_plan *plan,

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -89,6 +90,7 @@ struct network_plan {
     bool shared;
     bool drops_connections;              /* CRIU will close all TCP connections (TCP_CLOSE) */
     enum foreign_policy foreign;         /* for all other connections to the outside */
+    const json_t *dispensable;           /* inodes of those that are closed in any case; or NULL */
     port_reserve_function *reserve;      /* NULL: all ports stay, and are not checked */
     name_reserve_function *reserve_name; /* NULL: all names count as free, all peers as present */
     void *context;                       /* argument for both */

@@ -10,7 +10,8 @@ static const struct {
     struct unmovable_memory memory;
 } known[] = {
     {GPUMEM_UNMOVABLE_MULTICAST,
-     {"gpu-memory-multicast", "uses NVLink multicast (NVLS)", "start it with NCCL_NVLS_ENABLE=0"}},
+     {"gpu-memory-multicast", "uses NVLink multicast (NVLS)",
+      "start it with NCCL_NVLS_ENABLE=0 and TORCH_SYMM_MEM_DISABLE_MULTICAST=1"}},
     {GPUMEM_UNMOVABLE_HOST,
      {"gpu-memory-host-shared", "shares host memory that the CUDA driver manages",
       "start it with NCCL_CUMEM_HOST_ENABLE=0"}},

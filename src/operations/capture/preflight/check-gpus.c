@@ -2,6 +2,7 @@
 /* Checks how the tree uses GPUs, and what its processes share with others. */
 #include <string.h>
 
+#include "base/basic/installation.h"
 #include "base/basic/text.h"
 #include "host/gpu/memory/unmovable.h"
 #include "operations/capture/preflight/inspection.h"
@@ -21,12 +22,12 @@ static void check_shared_memory(struct inspection *inspection, const struct proc
                     "it %s", memory->what);
 }
 
-static bool has_nccl(const struct inspected *inspected)
+static bool has_library(const struct inspected *inspected, const char *library)
 {
     for (size_t i = 0; i < inspected->mappings.count; i++) {
         const char *name = inspected->mappings.mappings[i].name;
 
-        if (name && strstr(name, "/libnccl.so"))
+        if (name && strstr(name, library))
             return true;
     }
     return false;
@@ -43,12 +44,29 @@ static void check_ranks_without_library(struct inspection *inspection)
         for (size_t k = 0; k < group->count; k++)
             count += group->processes[k].pid == inspection->processes[i].process->pid &&
                      device_path_at(group->processes[k].path)->stages &&
-                     has_nccl(&inspection->processes[i]);
+                     has_library(&inspection->processes[i], "/libnccl.so");
     }
     if (count > 1)
         finding_add(inspection, "nccl-without-library", PREFLIGHT_WARN, NULL,
                     text_copy("start the workload with snapshotctl run"),
                     "%zu processes have loaded NCCL, but not the GPU memory library", count);
+}
+
+static void check_dropped_library(struct inspection *inspection, const struct process *process)
+{
+    bool in_parent = false, in_process = false;
+
+    for (size_t i = 0; i < inspection->count; i++) {
+        const struct inspected *one = &inspection->processes[i];
+
+        if (one->process->pid == process->pid)
+            in_process = has_library(one, "/" PART_GPU_LIBRARY);
+        if (one->process->pid == process->ppid)
+            in_parent = has_library(one, "/" PART_GPU_LIBRARY);
+    }
+    if (in_parent && !in_process)
+        finding_add(inspection, "gpu-library-dropped", PREFLIGHT_WARN, process, NULL,
+                    "it uses a GPU without the GPU memory library, which its parent has loaded");
 }
 
 void check_gpus(struct inspection *inspection)
@@ -68,5 +86,7 @@ void check_gpus(struct inspection *inspection)
 
         if (process && device_path_at(group->processes[i].path)->hands_over)
             check_shared_memory(inspection, process);
+        else if (process)
+            check_dropped_library(inspection, process);
     }
 }

@@ -171,6 +171,15 @@ static enum preflight_level outside_level(enum tcp_policy policy)
                                  : PREFLIGHT_WARN;
 }
 
+/* A server that has closed the connection may have left its last message unread. */
+static bool is_idle_hub_connection(const struct preflight_request *request,
+                                   const struct socket_entry *entry)
+{
+    return request->tcp == TCP_KEEP && entry->remote_port == request->hub_port &&
+           entry->send_queue == 0 &&
+           (entry->receive_queue == 0 || entry->state == SOCKET_CLOSE_WAIT);
+}
+
 static void check_connection(struct inspection *inspection, const struct inspected_inode *found,
                              const struct socket_entry *entry)
 {
@@ -188,7 +197,10 @@ static void check_connection(struct inspection *inspection, const struct inspect
                     socket_owner_process(inspection, found), NULL,
                     "descriptor %d has a closed peer with data that is not delivered yet",
                     socket_descriptor(inspection, found)->fd);
-    if (!inside)
+    if (!inside && is_idle_hub_connection(inspection->request, entry))
+        (void)json_array_append_new(inspection->request->hub_connections,
+                                    json_integer(entry->inode));
+    else if (!inside)
         finding_add(inspection, "tcp-outside", outside_level(policy),
                     socket_owner_process(inspection, found), NULL,
                     "descriptor %d is a TCP connection from %s to %s, outside the tree",

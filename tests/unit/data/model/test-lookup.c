@@ -14,6 +14,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/format/manifest.h"
+#include "data/model/hub.h"
 #include "data/model/lookup.h"
 #include "fixture.h"
 
@@ -125,6 +126,29 @@ static void a_hub_repository_stands_for_a_snapshot(void **state)
     expect_files("/" HUB, "v2", "model-path");
 }
 
+static void a_file_is_found_below_another_commit(void **state)
+{
+    static const char gone[] = "/" HUB "/snapshots/c0/sub/m";
+    CLEANUP(close_fd) int fd = -1;
+    char byte = 0;
+
+    (void)state;
+    make_parents(HUB "/snapshots/c1/sub/m");
+    make_parents(HUB "/snapshots/c2/sub/m");
+    make_parents(HUB "/refs/main");
+    fixture_text(opener.root, HUB "/snapshots/c1/sub/m", "1");
+    fixture_text(opener.root, HUB "/snapshots/c2/sub/m", "2");
+    fixture_text(opener.root, HUB "/refs/main", "c2");
+    assert_int_equal(hub_open_in_other_commit(&opener, gone, 2), -ENOENT);
+    for (const char *expected = "21"; *expected; expected++) {
+        close_fd(&fd);
+        fd = hub_open_in_other_commit(&opener, gone, 1);
+        assert_int_equal(file_read_at(fd, &byte, 1, 0), 0);
+        assert_int_equal(byte, *expected);
+        (void)unlinkat(opener.root, HUB "/snapshots/c2/sub/m", 0);
+    }
+}
+
 static void wrong_paths_are_refused(void **state)
 {
     CLEANUP(free_ptr) char *outside = text_format("%s/a.gguf", root);
@@ -163,6 +187,7 @@ int main(void)
         IN_ROOT(a_folder_stands_for_its_model_files),
         IN_ROOT(a_part_stands_for_all_parts),
         IN_ROOT(a_hub_repository_stands_for_a_snapshot),
+        IN_ROOT(a_file_is_found_below_another_commit),
         IN_ROOT(wrong_paths_are_refused),
         IN_ROOT(too_many_files_are_refused),
     };

@@ -15,7 +15,7 @@
 #include "base/basic/text.h"
 #include "data/bulk/load.h"
 #include "data/bulk/sink.h"
-#include "data/model/model-set.h"
+#include "data/model/refer.h"
 #include "data/snapshot/models.h"
 #include "fixture.h"
 
@@ -160,13 +160,19 @@ static void assert_memory_is_restored(int format)
     assert_int_equal(memcmp(loaded, memory, MEMORY), 0);
 }
 
+static void assert_referred(uint64_t referred)
+{
+    struct found_weights weights = {1, 1};
+
+    assert_int_equal(snapshot_writer_refer(writer, &set, NULL, &weights, NULL), 0);
+    assert_int_equal(weights.found, expected);
+    assert_int_equal(weights.referred, referred);
+    assert_memory_is_restored(referred ? MANIFEST_FORMAT_MODELS : MANIFEST_FORMAT_BULK);
+}
+
 static void assert_expected_is_found(void)
 {
-    uint64_t found = 1;
-
-    assert_int_equal(snapshot_writer_refer(writer, &set, NULL, &found, NULL), 0);
-    assert_int_equal(found, expected);
-    assert_memory_is_restored(expected ? MANIFEST_FORMAT_MODELS : MANIFEST_FORMAT_BULK);
+    assert_referred(expected);
 }
 
 static void test_tensors_are_found_in_every_kind_of_memory(void **state)
@@ -186,6 +192,7 @@ static void test_tensors_are_found_in_every_kind_of_memory(void **state)
         copy_to_memory(address + (size_t)2 * TENSOR, tensor_at(2, 1), TENSOR);
         copy_to_memory(address + 2000000, tensor_at(2, 3), TENSOR);
         copy_to_memory(address + 2700000, tensor_at(1, 2) + 200000, 200000);
+        copy_to_memory(address + 2905000, tensor_at(1, 3), TENSOR);
         memset(memory + MEMORY - (512 << 10), 0, 256 << 10);
         save_test_memory(kinds[i], i % 2 ? COMPRESSION_ZSTD : COMPRESSION_NONE,
                          (size_t)64 << 10 << 2 * i);
@@ -200,7 +207,7 @@ static void test_a_changed_byte_costs_its_page(void **state)
     const size_t changed[] = {0, 300000, TENSOR / PAGE * PAGE - 1};
 
     (void)state;
-    copy_to_memory(0, tensor_at(0, 1), TENSOR);
+    copy_to_memory(0, tensor_at(0, 1), (size_t)3 * TENSOR);
     for (size_t i = 0; i < sizeof changed / sizeof changed[0]; i++) {
         memory[changed[i]] ^= 1;
         expected -= PAGE;
@@ -229,6 +236,47 @@ static void test_a_whole_file_is_found_across_its_tensors(void **state)
     assert_expected_is_found();
 }
 
+static void test_a_file_is_referred_to_only_if_it_pays(void **state)
+{
+    uint64_t of_first;
+
+    (void)state;
+    copy_to_memory(0, tensor_at(1, 0), (size_t)3 * TENSOR);
+    of_first = expected;
+    copy_to_memory(2 << 20, tensor_at(0, 0), (size_t)2 * TENSOR);
+    save_test_memory(EXTENT_DEVICE, COMPRESSION_NONE, 0);
+    assert_referred(of_first);
+    assert_int_equal(snapshot_contents(snapshot)->model_count, 1);
+
+    fill_compressible(memory, MEMORY, 99);
+    expected = 0;
+    files[2].bytes = HEADER + 100000; /* all of a small file, such as an adapter */
+    files[2].tensors = &(struct tensor_range){HEADER, 100000};
+    files[2].tensor_count = 1;
+    copy_to_memory(0, tensor_at(2, 0), 100000);
+    save_test_memory(EXTENT_DEVICE, COMPRESSION_NONE, 0);
+    assert_referred(0);
+}
+
+static void test_the_loaded_one_of_two_forms_is_referred_to(void **state)
+{
+    char *consolidated = text_format("%s/consolidated.safetensors", root);
+
+    (void)state;
+    assert_int_equal(rename(files[0].path, consolidated), 0);
+    free(files[0].path);
+    files[0].path = consolidated;
+    memcpy(tensor_at(1, 0), tensor_at(0, 0), (size_t)3 * TENSOR);
+    for (size_t i = 0; i < 2; i++) {
+        expected = 0;
+        copy_to_memory(0, tensor_at(i, 0), (size_t)TENSORS * TENSOR);
+        save_test_memory(EXTENT_DEVICE, COMPRESSION_NONE, 0);
+        assert_expected_is_found();
+        assert_int_equal(snapshot_contents(snapshot)->model_count, 1);
+        assert_string_equal(snapshot_contents(snapshot)->models[0].path, files[i].path);
+    }
+}
+
 static void test_other_data_keeps_its_format(void **state)
 {
     struct bulk_writer *bulk;
@@ -248,10 +296,10 @@ static void test_other_data_keeps_its_format(void **state)
 static void test_weights_stay_if_their_file_changes(void **state)
 {
     (void)state;
-    memcpy(memory, tensor_at(0, 0), TENSOR);
+    memcpy(memory, tensor_at(0, 0), (size_t)3 * TENSOR);
     for (off_t change = -1; change <= 1; change += 2) {
         CLEANUP(error_done) struct error error = ERROR_INIT;
-        uint64_t found;
+        struct found_weights found;
 
         save_test_memory(EXTENT_PROCESS, COMPRESSION_NONE, 0);
         assert_int_equal(ftruncate(files[0].fd, FILE_BYTES + change), 0);
@@ -271,6 +319,8 @@ int main(void)
         TEST(test_a_changed_byte_costs_its_page),
         TEST(test_tensors_may_begin_alike),
         TEST(test_a_whole_file_is_found_across_its_tensors),
+        TEST(test_a_file_is_referred_to_only_if_it_pays),
+        TEST(test_the_loaded_one_of_two_forms_is_referred_to),
         TEST(test_other_data_keeps_its_format),
         TEST(test_weights_stay_if_their_file_changes),
     };

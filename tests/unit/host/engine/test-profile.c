@@ -48,7 +48,7 @@ static json_t *recipe_for(const char *name, const char *own, const char *command
     json_auto_t *profile = profile_for(name, own, command);
     json_auto_t *arguments = parse(command), *environment = parse(variables);
     const struct hook_target target = {.arguments = arguments, .environment = environment};
-    json_t *recipe = profile_recipe(profile, &target);
+    json_t *recipe = profile_recipe(profile, &target, false);
     struct error error = ERROR_INIT;
 
     if (recipe_check(recipe, &error) < 0)
@@ -87,6 +87,10 @@ static void test_engines_are_found_in_command_lines(void **state)
         {"vllm", "[`bash`, `-euo`, `pipefail`, `-c`, `# it's\\ncd /x && A=1 exec 'vllm' serve`]"},
         {"vllm", "[`tini`, `-g`, `--`, `sh`, `-lc`, `sh -c 'vllm \\\\\\n serve m' | tee log`]"},
         {"vllm", "[`env`, `A=/b`, `nice`, `-n`, `5`, `uv`, `run`, `vllm`, `serve`]"},
+        {"vllm",
+         "[`bash`, `-c`, `A=$(vllm --version)\\neval \\`exec vllm serve /m $A $@\\``, `--`]"},
+        {"vllm", "[`sh`, `-c`, `eval exec vllm 'serve m'`]"},
+        {NULL, "[`sh`, `-c`, `eval; eval echo vllm serve`]"},
         {"sglang", "[`python3`, `-m`, `sglang.launch_server`]"},
         {"sglang", "[`sglang`, `serve`]"},
         {"trtllm", "[`/opt/nvidia/nvidia_entrypoint.sh`, `trtllm-serve`, `m`]"},
@@ -193,6 +197,7 @@ static void test_engines_name_their_certificate_and_prefix(void **state)
     static const char *const cases[][2] = {
         {"[`llama-server`, `--ssl-cert-file`, `pem`, `--api-prefix`, `/x`]", "/x/health"},
         {"[`vllm`, `serve`, `--ssl-certfile=pem`]", "/health"},
+        {"[`sglang`, `serve`, `--ssl-certfile`, `pem`]", "/health"},
     };
 
     (void)state;
@@ -287,8 +292,7 @@ static void test_mistakes_are_named(void **state)
         {NULL, "{`variables`: {`A`: 1}}", "profile-invalid", "profile.variables"},
         {NULL, "{`variables`: {`A=`: `b`}}", "profile-invalid", "profile.variables"},
         {NULL, "{`variables`: {`A`: `b\\nC=d`}}", "profile-invalid", "profile.variables"},
-        {NULL, "{`port`: `80`}", "profile-invalid",
-         "profile.port must be a number, without quotes"},
+        {NULL, "{`port`: `http`}", "profile-invalid", "profile.port must be a whole number"},
         {NULL, "{`port`: {`default`: 65536}}", "profile-invalid", "profile.port.default"},
         {NULL, "{`model`: {`flags`: `-m`}}", "profile-invalid",
          "model.flags must be a list: put it in"},
@@ -345,6 +349,10 @@ static void test_a_model_is_a_path_or_in_a_hub_cache(void **state)
          "{`name`: `gpt2`, `paths`: [`gpt2`, `/x/huggingface/hub/models--gpt2`]}"},
         {"[`vllm`, `serve`, `./m`]", "[`HOME=/h`]", "{`name`: `./m`, `paths`: [`./m`]}"},
         {"[`vllm`, `serve`, `--config`, `c.yaml`]", "[`HOME=/h`]", "{`paths`: []}"},
+        {"[`vllm`, `serve`, `--port`, `80`, `/m`, `--tokenizer`, `/t`]", "[]", "{`paths`: [`/m`]}"},
+        {"[`vllm`, `serve`, `~/m`]", "[`HOME=/h`]", "{`name`: `~/m`, `paths`: [`/h/m`]}"},
+        {"[`vllm`, `serve`, `n`]", "[`A=/a`, `HF_HUB_CACHE=${A}b$A/$B`]",
+         "{`name`: `n`, `paths`: [`n`, `/ab/a/$B/models--n`]}"},
     };
 
     (void)state;
@@ -359,6 +367,104 @@ static void test_a_model_is_a_path_or_in_a_hub_cache(void **state)
     }
 }
 
+static void test_further_files_of_a_model_are_found(void **state)
+{
+    static const char *const cases[][3] = {
+        {"[`vllm`, `serve`, `/m`, `--chat_template=/t`, `--port`, `1`, `--tokenizer`, `o/n`]",
+         "[`HF_HUB_CACHE=/c`]", "[[`/t`], [`o/n`, `/c/models--o--n`]]"},
+        {"[`vllm`, `serve`, `/m`, `--lora-modules`, `a=/x/a`, `{\\`path\\`: \\`/b\\`}`]", "[]",
+         "[[`a=/x/a`, `/x/a`], [`/b`]]"},
+        {"[`vllm`, `serve`, `/m`, `--chat-template`, `{{ a }}, b`]", "[]", "[]"},
+        {"[`llama-server`, `--lora-scaled`, `/a:0.5,/b`, `--lora`, `/c`]",
+         "[`LLAMA_ARG_MMPROJ=/p`]", "[[`/a:0.5`, `/a`], [`/b`], [`/c`], [`/p`]]"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        json_auto_t *profile = profile_for(ENGINE_AUTO, NULL, cases[i][0]);
+        json_auto_t *arguments = parse(cases[i][0]), *environment = parse(cases[i][1]);
+        const struct hook_target target = {.arguments = arguments, .environment = environment};
+        json_auto_t *seen = profile_model_files(profile, &target), *expected = parse(cases[i][2]);
+
+        if (!json_equal(seen, expected))
+            fail_msg("%s: %s", cases[i][0], json_dumps(seen, 0));
+    }
+}
+
+static void test_a_fresh_engine_is_not_put_to_sleep(void **state)
+{
+    static const char command[] = "[`vllm`, `serve`, `--enable-sleep-mode`]";
+    json_auto_t *profile = profile_for(ENGINE_AUTO, NULL, command), *arguments = parse(command);
+    json_auto_t *recipe =
+        profile_recipe(profile, &(struct hook_target){.arguments = arguments}, true);
+    const json_t *methods = json_object_get(recipe, "pause");
+
+    (void)state;
+    assert_int_equal(methods_of(command), 2);
+    assert_int_equal(json_array_size(methods), 1);
+    assert_string_equal(json_member_text(json_array_get(methods, 0), "name"), "checkpoint");
+}
+
+static void test_infiniband_is_off_only_on_one_machine(void **state)
+{
+    static const char *const cases[][3] = {
+        {ENGINE_AUTO, "[`vllm`, `serve`, `-tp`, `8`]", "1"},
+        {ENGINE_AUTO, "[`sglang`, `serve`]", "1"},
+        {ENGINE_AUTO, "[`vllm`, `serve`, `--distributed_executor_backend=ray`]", ""},
+        {ENGINE_AUTO, "[`sh`, `-c`, `sglang serve --nnodes 2`]", ""},
+        {"vllm", "[`./start.sh`]", ""},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        json_auto_t *profile = profile_for(cases[i][0], NULL, cases[i][1]);
+        const json_t *variables = profile_variables(profile);
+
+        assert_string_equal(json_member_text(variables, "NCCL_IB_DISABLE"), cases[i][2]);
+        assert_string_equal(json_member_text(variables, "TORCH_SYMM_MEM_DISABLE_MULTICAST"), "1");
+    }
+}
+
+static void test_only_local_kv_connectors_are_saved(void **state)
+{
+    static const struct {
+        const char *argument;
+        bool saved;
+    } cases[] = {{"--kv-offloading-size=4", true},
+                 {"--kv-offloading-backend=native", true},
+                 {"--kv-transfer-config={OffloadingConnector}", true},
+                 {"--kv-offloading-backend=lmcache", false},
+                 {"--kv_transfer_config={NixlConnector}", false},
+                 {"--kv-transfer-config.kv_connector=LMCacheConnectorV1", false},
+                 {"--kv-transfer-config={MultiConnector, OffloadingConnector}", false}};
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        CLEANUP(free_ptr) char *command = text_format("[`vllm`, `serve`, `%s`]", cases[i].argument);
+        json_auto_t *profile = profile_for(ENGINE_AUTO, NULL, command), *arguments = parse(command);
+        const struct hook_target target = {.arguments = arguments};
+
+        assert_int_equal(profile_check_arguments(profile, &target, NULL) == 0, cases[i].saved);
+    }
+}
+
+static void test_quotes_and_small_letters_are_read(void **state)
+{
+    json_auto_t *recipe = recipe_for(
+        NULL,
+        "{`port`: `80`, `canary`: {`tolerance`: `0.5`, `request`: {`timeoutSeconds`: `3`,"
+        " `statuses`: [`200`, `3xx`], `http`: {`method`: `post`, `scheme`: `HTTPS`, `path`: `/1`,"
+        " `body`: {`port`: `1`, `method`: `a`}}}}}",
+        "[]", "[]");
+    json_auto_t *expected =
+        parse("{`engine`: `custom`, `port`: 80, `canary`: {`tolerance`: 0.5, `request`: {"
+              "`timeoutSeconds`: 3, `statuses`: [200, `3xx`], `http`: {`method`: `POST`, `scheme`:"
+              " `https`, `path`: `/1`, `body`: {`port`: `1`, `method`: `a`}}}}}");
+
+    (void)state;
+    assert_true(json_equal(recipe, expected));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -367,6 +473,7 @@ int main(void)
         cmocka_unit_test(test_only_auto_looks_for_an_engine),
         cmocka_unit_test(test_port_and_model_come_from_the_workload),
         cmocka_unit_test(test_a_model_is_a_path_or_in_a_hub_cache),
+        cmocka_unit_test(test_further_files_of_a_model_are_found),
         cmocka_unit_test(test_only_some_hosts_are_sockets),
         cmocka_unit_test(test_requests_follow_certificate_and_prefix),
         cmocka_unit_test(test_engines_name_their_certificate_and_prefix),
@@ -374,6 +481,10 @@ int main(void)
         cmocka_unit_test(test_a_method_needs_its_flag),
         cmocka_unit_test(test_own_members_replace_those_of_the_base),
         cmocka_unit_test(test_small_profiles_are_valid),
+        cmocka_unit_test(test_a_fresh_engine_is_not_put_to_sleep),
+        cmocka_unit_test(test_infiniband_is_off_only_on_one_machine),
+        cmocka_unit_test(test_only_local_kv_connectors_are_saved),
+        cmocka_unit_test(test_quotes_and_small_letters_are_read),
         cmocka_unit_test(test_mistakes_are_named),
         cmocka_unit_test(test_a_recipe_is_no_profile),
     };

@@ -107,12 +107,27 @@ static void a_download_with_an_old_date_is_new(void **state)
     expect_choice("/claim/m", UINT64_MAX, "/claim/m");
 }
 
+static void only_what_a_new_pod_finds_is_compared(void **state)
+{
+    static const char *const paths[] = {"/claim/m", "/image", "/written", "/empty/m"};
+    const struct capture capture = {.source = {.container = &container}};
+
+    (void)state;
+    container.view.pid = 1; /* it is older than the files */
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        CLEANUP(close_fd) int fd = file_open_in_root(root, paths[i], O_RDONLY, 0);
+
+        assert_int_equal(capture_model_file_is_own(&capture, paths[i], fd), i > 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_image_and_volumes_count),
         cmocka_unit_test(links_are_followed),
         cmocka_unit_test(a_download_with_an_old_date_is_new),
+        cmocka_unit_test(only_what_a_new_pod_finds_is_compared),
     };
 
     return cmocka_run_group_tests(tests, set_up_container, tear_down_container);

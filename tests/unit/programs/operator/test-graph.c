@@ -307,7 +307,7 @@ static void test_entry_point(void **state)
     json_t *set;
 
     bench->settings.agent_image = (char *)"agent:1";
-    bench->settings.seccomp_profile = (char *)OPERATOR_SECCOMP_DEFAULT;
+    bench->settings.seccomp_profile = (char *)SECCOMP_PROFILE;
     (void)json_object_set_new(worker(bench), "componentType", json_string("worker"));
     (void)json_object_set_new(kube_get(worker(bench), "checkpoint"), "checkpointRef",
                               json_string("one"));

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells whether a model file was replaced after its engine may have read it. Only times show that,
+ * and a wrong "yes" for each pod would keep all of them from being restored. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/proc/tree.h"
+
+struct engine_start {
+    uint64_t usec; /* since 1970: the engine has read no file before */
+    bool is_sure;  /* otherwise a script may have run for long before it became the engine */
+};
+
+struct engine_start engine_start_of(const struct process_tree *tree);
+
+/* Whether the file at an absolute path below `root` was written after this date, or whether it, a
+ * folder or a link on the way was put there since. */
+bool path_is_newer_than(int root, const char *path, uint64_t usec);
