@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Deployments with the one label, and what agent and operator say of them."""
+import contextlib
 import json
 
-import servers
+import servers  # before all that it makes to be found
+
+import server_images
 from api import wait_until
 from harness import contains, equal, expect
-from servers import NAMESPACE
+from servers import NAMESPACE, container_of
 
 LABEL = "nvidia.com/snapshot-auto"
 RESULTS = ("restored", "saved", "not-saved", "not-restored", "cold")
@@ -82,3 +85,34 @@ def ask_llama(cluster, pod):
     """The tokens of llama-server, and their probabilities."""
     answer = json.loads(servers.request(cluster, pod, "/completion", PROMPT))
     return answer["content"], answer["completion_probabilities"]
+
+
+@contextlib.contextmanager
+def deployed(cluster, manifest):
+    apply(cluster, manifest)
+    try:
+        yield
+    finally:
+        cluster.delete("deployment", name_of(manifest), NAMESPACE)
+
+
+def vllm_deployment(cluster, name):
+    made = with_label(servers.cuda_deployment(cluster, name, server_images.VLLM, node="n1", probe="/health", args=[
+        "serve", name, "--enable-sleep-mode", "--host", "0.0.0.0", "--port", str(servers.PORT), "--test-gpu"]))
+    container_of(made)["livenessProbe"] = {**container_of(made)["readinessProbe"], "failureThreshold": 3}
+    return made
+
+
+def completion_of(cluster, pod):
+    return json.loads(servers.request(cluster, pod, "/v1/completions", {"prompt": "Once", "temperature": 0}))["choices"]
+
+
+def expect_replaced(cluster, name, code, timeout=90):
+    """The next pod finds the version outdated and is saved, and the one after it is restored."""
+    count = len(servers.pods_of(cluster, name))
+    source, = scale(cluster, name, count + 1, timeout)
+    expect_states(cluster, [source], "saved")
+    contains(json.dumps(report_of(source)), code)
+    snapshot_of(cluster, source, state="Ready")
+    expect_states(cluster, scale(cluster, name, count + 2, timeout), "restored")
+    return source

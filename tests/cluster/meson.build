@@ -12,7 +12,7 @@ foreach name : ['one_label', 'object_stores', 'standalone', 'variables', 'eras',
   clusters += {name: ['cluster-long', images]}
 endforeach
 cluster_environment = {'SNAPSHOTCTL': snapshotctl.full_path()}
-test('cluster/rollout', python, args: [harness_program, files('one_label.py'), images, 'vllm_rollout'],
+test('cluster/vllm', python, args: [harness_program, files('one_label.py'), images, 'vllm_rollout', 'vllm_model'],
   env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
 foreach name, run : clusters
   test('cluster/' + name, python, args: [harness_program, files(name + '.py'), run[1]],

@@ -14,6 +14,7 @@ import servers  # noqa: E402  (before all that it makes to be found)
 import agent_faults  # noqa: E402
 import container_hooks  # noqa: E402
 import driver  # noqa: E402
+import label_engines  # noqa: E402
 import label_status  # noqa: E402
 import labelled  # noqa: E402
 import new_node  # noqa: E402
@@ -30,7 +31,8 @@ from api import is_ready, wait_until  # noqa: E402
 from harness import contains, equal, expect  # noqa: E402
 from harness.processes import kill_at_once  # noqa: E402
 from labelled import apply, expect_states, kubectl, log_of, name_of, report_of, scale, settled  # noqa: E402
-from labelled import snapshot_of, state_of, with_label  # noqa: E402
+from labelled import completion_of, deployed, expect_replaced, snapshot_of, state_of  # noqa: E402
+from labelled import vllm_deployment, with_label  # noqa: E402
 from report import story  # noqa: E402
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of  # noqa: E402
 from watch import Watch  # noqa: E402
@@ -59,15 +61,6 @@ def install(bench, features=None, **auto):
     wait_until(lambda: bool(startup_probe_of(bench.cluster, made)) == auto.get("admission", True), "the policy")
 
 
-@contextlib.contextmanager
-def deployed(cluster, manifest):
-    apply(cluster, manifest)
-    try:
-        yield
-    finally:
-        cluster.delete("deployment", name_of(manifest), NAMESPACE)
-
-
 def change_weights(file):
     """Keeps size, inode and time, so that only its contents differ."""
     before = file.stat()
@@ -79,20 +72,30 @@ def change_weights(file):
 
 @story
 def test_other_weights(bench):
-    """A model with other weights, of the same size and time, is refused. The pod starts cold and is saved"""
+    """Other weights of the same size and time are refused, and so is another chat template. A new version is saved"""
     cluster = bench.cluster
     folder = cluster.directory / "volumes/tuned-model"
     shutil.copytree(servers.model_folder(cluster), folder, dirs_exist_ok=True)
     manifest = with_label(servers.llama_deployment(cluster, "tuned", folder))
+    (folder / "chat.jinja").write_text("First: {{ messages[0].content }}")
+    container_of(manifest)["args"] += ["--chat-template-file", "/models/chat.jinja"]
     # test_model has the snapshot that refers to the file.
     manifest["spec"]["template"]["metadata"].setdefault("annotations", {})["nvidia.com/snapshot-model"] = "none"
     with deployed(cluster, manifest):
         source, = settled(cluster, "tuned")
         snapshot_of(cluster, source, state="Ready")
+        expect_states(cluster, scale(cluster, "tuned", 2), "restored")
         scale(cluster, "tuned", 0)
         change_weights(folder / "model.gguf")
         later = expect_replaced(cluster, "tuned", "file-changed")
         contains(report_of(later)["whyOutdated"]["message"], "/models/model.gguf")
+        scale(cluster, "tuned", 0)
+        (folder / "chat.jinja").write_text("Second: {{ messages[0].content }}")
+        later = expect_replaced(cluster, "tuned", "model-changed")
+        contains(report_of(later)["whyOutdated"]["message"], "/models/chat.jinja")
+        for pod in servers.pods_of(cluster, "tuned"):
+            contains(servers.request(cluster, pod, "/apply-template", {"messages": [{"role": "user", "content": "a"}]}),
+                     "Second: a")
 
 
 def first_ready(watch, pod):
@@ -194,19 +197,8 @@ def test_no_agent(bench):
         expect_states(cluster, scale(cluster, "bare", 2), "saved")
 
 
-def vllm_deployment(cluster, name):
-    made = with_label(servers.cuda_deployment(cluster, name, server_images.VLLM, node="n1", probe="/health", args=[
-        "serve", name, "--enable-sleep-mode", "--host", "0.0.0.0", "--port", str(servers.PORT), "--test-gpu"]))
-    container_of(made)["livenessProbe"] = {**container_of(made)["readinessProbe"], "failureThreshold": 3}
-    return made
-
-
 def engine_state(cluster, pod):
     return json.loads(servers.request(cluster, pod, "/test/state"))
-
-
-def completion_of(cluster, pod):
-    return json.loads(servers.request(cluster, pod, "/v1/completions", {"prompt": "Once", "temperature": 0}))["choices"]
 
 
 def test_killed_while_asleep(bench):
@@ -370,17 +362,6 @@ def set_keys(bench, name):
     wait_until(lambda: all(has_them(bench.agents.pod_on(node)) for node in cluster.nodes), "the keys", 120)
 
 
-def expect_replaced(cluster, name, code):
-    """The next pod finds the version outdated and is saved, and the one after it is restored."""
-    count = len(servers.pods_of(cluster, name))
-    source, = scale(cluster, name, count + 1)
-    expect_states(cluster, [source], "saved")
-    contains(json.dumps(report_of(source)), code)
-    snapshot_of(cluster, source, state="Ready")
-    expect_states(cluster, scale(cluster, name, count + 2), "restored")
-    return source
-
-
 def layers_of(store, source):
     """{digest: bytes} of the version that this pod has saved."""
     document = store.document("{id}.v{version}".format(**report_of(source)))
@@ -445,7 +426,7 @@ def test_container_hooks(bench):
 
 # The upgrade needs a cluster without the chart. From test_keys on, tests change the chart's values, and from
 # test_policy on, the cluster has policies instead of the webhook.
-TESTS = [upgrade.test_upgrade, *real_vllm.TESTS, test_other_weights, test_canary, test_examples,
+TESTS = [upgrade.test_upgrade, *real_vllm.TESTS, test_other_weights, test_canary, *label_engines.TESTS, test_examples,
          test_webhook_shapes, new_node.test_new_node, test_at_once, test_static_command, test_stateful_set,
          test_no_operator, test_no_agent, test_waits, test_killed_while_asleep, *label_status.TESTS, test_driver,
          test_keys, test_model, test_removal, test_shape, *store_outages.TESTS, *webhook.TESTS, test_policy,

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import shutil
 import threading
 
 import servers  # before all that it makes to be found
@@ -11,8 +12,9 @@ import policy
 import product
 import server_images
 from api import connect_inside, wait_until
-from harness import contains, equal, expect, stores
-from labelled import apply, expect_states, kubectl, log_of, name_of, scale, settled, snapshot_of, state_of
+from harness import contains, equal, expect, hub, safetensors, stores
+from labelled import apply, deployed, expect_replaced, expect_states, kubectl, log_of, name_of, scale, settled
+from labelled import report_of, snapshot_of, state_of
 from report import by_name, story
 from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of
 
@@ -184,4 +186,70 @@ def test_vllm_rollout(bench):
     print(f"# the client has sent {client.count} requests")
 
 
-TESTS = [test_vllm, test_vllm_rollout]
+def answers(cluster):
+    """Of all pods, which have to agree: the completion, and the prompt that the chat template makes."""
+    chat = {"model": NAME, "messages": [{"role": "user", "content": "Hello"}]}
+    seen, = {(completion(cluster, pod["status"]["podIP"]),
+              tuple(request(cluster, pod["status"]["podIP"], "/tokenize", chat)["tokens"]))
+             for pod in servers.pods_of(cluster, NAME)}
+    return seen
+
+
+def expect_new_model(cluster, file):
+    """Returns the answers of the next source and its copy."""
+    scale(cluster, NAME, 0)
+    source = expect_replaced(cluster, NAME, "model-changed", START_SECONDS)
+    contains(report_of(source)["whyOutdated"]["message"], file)
+    print(f"# {report_of(source)['whyOutdated']['message']}")
+    return answers(cluster)
+
+
+@by_name  # in the suite engines-long
+def test_vllm_model(bench):
+    """vLLM is restored after a new commit in its cache, but never with an earlier chat template or weights"""
+    cluster, volume = bench.cluster, bench.cluster.directory / "volumes/vllm-models"
+    model, repository = volume / "plain", volume / "hub/models--org--small"
+    shutil.copytree(stores.runtime("vllm") / "model", model)
+    hub.download(repository, "first", model)
+    cluster.claim_folder("vllm-models", volume, NAMESPACE)
+    deployment, _ = example(cluster)
+    container = container_of(deployment)
+    container["command"][container["command"].index("/models")] = "org/small"
+    container["env"] = [{"name": "HF_HOME", "value": "/models"}]
+    del container["lifecycle"]
+    claim, = (one["persistentVolumeClaim"] for one in spec_of(deployment)["volumes"] if one["name"] == "models")
+    claim["claimName"] = "vllm-models"
+    with deployed(cluster, deployment):
+        source, = settled(cluster, NAME, START_SECONDS)
+        snapshot_of(cluster, source, state="Ready")
+        first = answers(cluster)
+
+        scale(cluster, NAME, 0)
+        (model / "README.md").write_text("new")
+        hub.download(repository, "second", model)
+        expect_states(cluster, scale(cluster, NAME, 1, START_SECONDS), "restored")
+        equal(answers(cluster), first)
+
+        (model / "chat_template.jinja").write_text("Question: {{ messages[0].content }}")
+        hub.download(repository, "third", model)
+        second = expect_new_model(cluster, "chat_template.jinja")
+        equal([before == now for before, now in zip(first, second)], [True, False], "equal completion and prompt")
+
+        safetensors.clear(model / "model.safetensors", "model.layers.3.mlp.down_proj.weight")
+        hub.download(repository, "fourth", model)
+        third = expect_new_model(cluster, "model.safetensors")
+        expect(third[0] != second[0], "another completion")
+
+        # A plain folder has no hashes, and a snapshot with its weights has no references.
+        scale(cluster, NAME, 0)
+        container["command"][container["command"].index("org/small")] = "/models/plain"
+        deployment["spec"]["template"]["metadata"]["annotations"] = {"nvidia.com/snapshot-model": "none"}
+        apply(cluster, deployment)
+        source, = settled(cluster, NAME, START_SECONDS)
+        snapshot_of(cluster, source, state="Ready")
+        equal(answers(cluster), third)
+        shutil.copy(stores.runtime("vllm") / "model/model.safetensors", model)
+        equal(expect_new_model(cluster, "/models/plain/model.safetensors"), second)
+
+
+TESTS = [test_vllm, test_vllm_rollout, test_vllm_model]

@@ -241,6 +241,45 @@ static void test_replicas_that_all_differ(void **state)
     assert_int_equal(fake_server_count(cluster->server, JOBS), 0);
 }
 
+static void fail_first_save(struct cluster *cluster, const char *code)
+{
+    report(cluster, 0, ID, AUTO_WAITING);
+    run_msec(cluster, 1000);
+    send_report(cluster, 0, ID,
+                (struct auto_report){
+                    .serial = 1, .state = AUTO_NOT_SAVED, .problem = auto_problem_of(code, "why")});
+    run_msec(cluster, 1000);
+}
+
+static void test_lost_source_is_not_saved_again_at_once(void **state)
+{
+    struct cluster *cluster = *state;
+
+    fail_first_save(cluster, "canary-differs");
+    run_msec(cluster, 300000); /* the longest pause of the kubelet */
+    send_report(cluster, 0, ID, (struct auto_report){.serial = 2, .state = AUTO_WAITING});
+    run_msec(cluster, 1000);
+    assert_int_equal(action_of(cluster, 0), AUTO_START_COLD);
+    run_msec(cluster, 900000);
+    report(cluster, 1, ID, AUTO_WAITING);
+    run_msec(cluster, 1000);
+    assert_int_equal(action_of(cluster, 1), AUTO_SAVE);
+}
+
+static void test_unsupported_engine_is_tried_once(void **state)
+{
+    struct cluster *cluster = *state;
+
+    fail_first_save(cluster, "engine-unsupported");
+    for (unsigned i = 1; i <= 2; i++) {
+        report(cluster, i, ID, AUTO_WAITING);
+        run_msec(cluster, UINT64_C(7) * 3600 * 1000);
+        assert_int_equal(action_of(cluster, i), AUTO_START_COLD);
+    }
+    assert_int_equal(kube_number(object_of(cluster), "status", "saves"), 1);
+    assert_null(kube_get(object_of(cluster), "status", "retryAt"));
+}
+
 static void test_node_without_agent(void **state)
 {
     struct cluster *cluster = *state;
@@ -491,6 +530,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_many_pods_at_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_replicas_that_all_differ, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_lost_source_is_not_saved_again_at_once, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_unsupported_engine_is_tried_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_node_without_agent, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_agent_on_its_way, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_agent_that_does_not_come, set_up, tear_down),

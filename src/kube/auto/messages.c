@@ -42,6 +42,11 @@ bool is_outdated_snapshot(const char *code)
     return false;
 }
 
+bool is_lost_source(const char *code)
+{
+    return text_equal(code, "source-asleep") || text_equal(code, "canary-differs");
+}
+
 void auto_copy_text(char *buffer, size_t size, const char *text)
 {
     CLEANUP(free_ptr) char *valid = text_to_utf8(text ? text : "");

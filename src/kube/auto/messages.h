@@ -101,3 +101,6 @@ const char *auto_state_name(enum auto_state state);
 /* Whether a restore with this code (may be NULL) has failed because of the version, so that a new
  * one helps: it is missing, damaged, refused by the keys, or not valid for the container. */
 bool is_outdated_snapshot(const char *code);
+
+/* Whether a save with this code (may be NULL) has left its source unfit to serve. */
+bool is_lost_source(const char *code);

@@ -19,6 +19,8 @@
 #define WAITABLE_USEC (5 * MINUTE_USEC)
 /* How long a node on which restores keep failing gets no snapshot. */
 #define BAD_NODE_USEC (60 * MINUTE_USEC)
+/* With the next one, the pause is 16 minutes. The kubelet starts a container again within 5. */
+#define FAILURES_OF_LOST_SOURCE 3
 /* A pod without an id is deleted unnoticed, so the status is checked this often. */
 #define WITHOUT_AGENT_USEC (10 * SECOND_USEC)
 
@@ -92,10 +94,16 @@ static bool is_untried(const struct auto_status *status, const struct auto_pod *
     return status->tried_count < AUTO_REVISIONS;
 }
 
+/* Another attempt would find the same arguments. */
+static bool is_unsupported(const struct auto_status *status)
+{
+    return status->failures > 0 && text_equal(status->reason.code, "engine-unsupported");
+}
+
 static bool must_back_off(const struct auto_status *status, const struct auto_pod *pod,
                           int64_t now_usec)
 {
-    return now_usec < status->retry_usec && !is_untried(status, pod);
+    return (now_usec < status->retry_usec || is_unsupported(status)) && !is_untried(status, pod);
 }
 
 /* Earlier agents start again at version 1 when a snapshot was deleted. So if a pod has waited for
@@ -127,7 +135,12 @@ static void fail_source(struct auto_status *status, const struct auto_facts *fac
                         struct auto_problem problem)
 {
     show_problem(status, facts, "SaveFailed", &problem);
+    /* The next container of that pod has to serve, so it must not be the next source. */
+    if (is_lost_source(problem.code) && status->failures < FAILURES_OF_LOST_SOURCE)
+        status->failures = FAILURES_OF_LOST_SOURCE;
     back_off(status, facts->now_usec);
+    if (is_unsupported(status))
+        status->retry_usec = 0;
     status->source = (struct auto_source){0};
 }
 
@@ -604,6 +617,8 @@ static bool answer_without_version(const struct auto_status *status, const struc
                                                   status->workload));
     if (!must_back_off(status, pod, now_usec))
         return false;
+    if (is_unsupported(status))
+        return answer_cold(answer, status->reason);
     retry = kube_time(status->retry_usec);
     return answer_cold(answer,
                        format_problem("auto-backoff",

@@ -190,6 +190,8 @@ struct capture_request operation_capture_request(struct operation *operation, js
         .hooks = {.engine = operation->engine.choice,
                   .arguments = operation->arguments,
                   .environment = kube_get(operation->container.spec, "process", "env"),
+                  .is_fresh = operation->order->waits_for_ready,
+                  .is_gated = operation->gate_lock >= 0,
                   .on_stage = operation->order->waits_for_ready ? on_source_stage : NULL,
                   .context = operation,
                   .kept_fd = operation->gate_lock < 0 ? NULL : &operation->gate_lock},

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * An order to capture with `starts_source`: starts the command of a container that waits, and saves
- * it before it gets requests. Whatever fails, the program runs afterwards. The order is repeated
- * after a killed operation, so each step first looks how far the container is.
+ * it before it gets requests. Whatever fails, the program runs afterwards, or is ended for a new
+ * start. The order is repeated after a killed operation, so each step first looks how far the
+ * container is.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "base/basic/text.h"
 #include "base/proc/ending.h"
 #include "base/protocol/vocabulary.h"
+#include "kube/auto/messages.h"
 #include "kube/client/object.h"
 #include "kube/pods/gate.h"
 #include "operations/hooks/source.h"
@@ -223,6 +225,17 @@ static int start_and_save(struct operation *operation, struct error *error)
     return r < 0 ? r : save_when_warm(operation, error);
 }
 
+/* The gate stays closed for good. A new container serves sooner than its probe would end this one.
+ */
+static void end_lost_source(struct operation *operation, const struct error *failure)
+{
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+
+    if (is_lost_source(failure->code) && gate_has_sentinel(operation, SENTINEL_UNFIT) &&
+        notify_signal(&operation->container, SIGKILL, &error) < 0)
+        operation_note(operation, "Could not end the container: %s", error.message);
+}
+
 int operation_start_source(struct operation *operation, struct error *error)
 {
     struct error failure = ERROR_INIT;
@@ -236,6 +249,7 @@ int operation_start_source(struct operation *operation, struct error *error)
     if (target_await_use(&operation->container, &restored) == TARGET_UNDECIDED)
         return operation_report_undecided(operation, error);
     r = start_and_save(operation, &failure);
+    end_lost_source(operation, &failure);
     close_fd(&operation->gate_lock);
     if (r < 0 && operation_is_final(operation, &failure) &&
         target_read_use(&operation->container, &restored) == TARGET_WAITS)
