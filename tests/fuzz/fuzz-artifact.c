@@ -35,7 +35,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
         must(snapshot_objects_count(&objects) == artifact.layer_count);
     }
-    if (artifact.kind < KIND_LATER && size < ARTIFACT_BYTES_MAXIMUM / 8)
+    if (artifact.kind == KIND_INDEX)
+        must(artifact.layer_count == 1 && artifact.layers->bytes <= ARTIFACT_BYTES_MAXIMUM);
+    else if (artifact.kind < KIND_LATER && size < ARTIFACT_BYTES_MAXIMUM / 8)
         write_and_read(&artifact);
     return 0;
 }

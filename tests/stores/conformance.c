@@ -114,7 +114,7 @@ static void damage_version(struct store *base, const char *id, const char *versi
         flip_byte(store->transfer, &found.tags->artifact.layers[0], 0);
     else
         damage_pack(store->transfer, &found.tags->artifact, path);
-    must_succeed(tag_write(store, name, &found.tags->artifact, false, &failure));
+    must_succeed(tag_write(store, name, &found.tags->artifact, &failure));
 }
 
 static void plant_tag(struct store *store, const char *id, const char *version)
@@ -128,7 +128,7 @@ static void plant_tag(struct store *store, const char *id, const char *version)
     must_succeed(object_connect(as_object_store(store), &failure));
     must_succeed(transfer_put_object(as_object_store(store)->transfer, "x", 1, layers, &failure));
     layers[1] = layers[0];
-    must_succeed(tag_write(as_object_store(store), name, &snapshot, false, &failure));
+    must_succeed(tag_write(as_object_store(store), name, &snapshot, &failure));
 }
 
 /* Lets the reservation look as if its owner had died some time ago. */
@@ -144,7 +144,7 @@ static void abandon_upload(struct store *base, const char *id)
     base->ops->free_upload(upload);
     assert_int_equal(found.count, 1);
     found.tags->artifact.date -= 2 * (int64_t)UPLOAD_SECONDS;
-    must_succeed(tag_write(store, found.tags->name, &found.tags->artifact, false, &failure));
+    must_succeed(tag_write(store, found.tags->name, &found.tags->artifact, &failure));
 }
 
 static void fail_publication(struct store *store, bool fails)

@@ -14,6 +14,7 @@
 #include "base/basic/text.h"
 
 #define IMAGE_MANIFEST "application/vnd.oci.image.manifest.v1+json"
+#define IMAGE_INDEX "application/vnd.oci.image.index.v1+json"
 #define LAYER_EMPTY "application/vnd.oci.empty.v1+json"
 #define OWN_TYPES "application/vnd.stasis."
 #define DIGEST_PREFIX "sha256:"
@@ -27,6 +28,7 @@ static const char *const artifact_types[] = {
     [KIND_SNAPSHOT] = ARTIFACT_SNAPSHOT,   [KIND_TRASH] = OWN_TYPES "trash.v1",
     [KIND_UPLOAD] = OWN_TYPES "upload.v1", [KIND_SWEEP] = OWN_TYPES "sweep.v1",
     [KIND_BOARD] = OWN_TYPES "board.v1",   [KIND_PROBE] = OWN_TYPES "probe.v1",
+    [KIND_PART] = OWN_TYPES "part.v1",     [KIND_INDEX] = OWN_TYPES "index.v1",
 };
 
 static struct object *copy_objects(const struct object *objects, size_t count)
@@ -122,7 +124,9 @@ char *artifact_format(const struct artifact *artifact)
     json_auto_t *layers = json_array(), *annotations = json_object(), *whole = NULL;
 
     for (size_t i = 0; i < artifact->layer_count; i++) {
-        if (json_array_append_new(layers, descriptor_json(layer_type(i), &artifact->layers[i])) < 0)
+        const char *type = artifact->kind == KIND_PART ? LAYER_PACK : layer_type(i);
+
+        if (json_array_append_new(layers, descriptor_json(type, &artifact->layers[i])) < 0)
             return NULL;
     }
     /* Some registries refuse a document without layers. */
@@ -144,6 +148,28 @@ char *artifact_format(const struct artifact *artifact)
                        annotations);
     document = json_dumps(whole, JSON_COMPACT);
     return document && strlen(document) <= ARTIFACT_BYTES_MAXIMUM ? STEAL_PTR(document) : NULL;
+}
+
+char *artifact_format_index(const struct artifact_token *token, const struct object *whole,
+                            const struct object *parts, size_t count)
+{
+    CLEANUP(free_ptr) char *size = text_format("%" PRIu64, whole->bytes);
+    json_auto_t *manifests = json_array(), *index = NULL;
+
+    for (size_t i = 0; i < count; i++) {
+        json_t *part = descriptor_json(IMAGE_MANIFEST, &parts[i]);
+
+        /* Without a platform, `skopeo copy` would choose one part, and copy only that. */
+        (void)json_object_set_new(
+            part, "platform", json_build("{ss ss}", "architecture", "unknown", "os", "unknown"));
+        if (json_array_append_new(manifests, part) < 0)
+            return NULL;
+    }
+    index = json_build("{si ss ss sO s{ss ss ss}}", "schemaVersion", 2, "mediaType", IMAGE_INDEX,
+                       "artifactType", artifact_types[KIND_INDEX], "manifests", manifests,
+                       "annotations", ANNOTATION("token"), token->text, ANNOTATION("document"),
+                       sha256_to_hex(&whole->digest).text, ANNOTATION("size"), size);
+    return json_dumps(index, JSON_COMPACT);
 }
 
 static enum artifact_kind kind_of_type(const char *type)
@@ -187,6 +213,17 @@ static bool parse_layers(const json_t *layers, struct artifact *artifact)
     return json_is_array(layers) && (artifact->kind != KIND_SNAPSHOT || artifact->layer_count >= 2);
 }
 
+static bool parse_index(const json_t *annotations, struct artifact *artifact)
+{
+    struct object *whole = artifact->layers = allocate(sizeof *artifact->layers);
+
+    artifact->layer_count = 1;
+    return sha256_from_hex(json_member_text(annotations, ANNOTATION("document")), &whole->digest) ==
+               0 &&
+           text_to_uint64(json_member_text(annotations, ANNOTATION("size")), &whole->bytes) == 0 &&
+           whole->bytes > 0 && whole->bytes <= ARTIFACT_BYTES_MAXIMUM;
+}
+
 static char *copy_annotation(const json_t *annotations, const char *key)
 {
     return text_copy_or_null(json_string_value(json_object_get(annotations, key)));
@@ -210,7 +247,8 @@ static bool parse_annotations(const json_t *annotations, struct artifact *artifa
     artifact->text = copy_annotation(annotations, ANNOTATION("text"));
     if (text_to_uint64(json_member_text(annotations, ANNOTATION("date")), &date) < 0 ||
         date > DATE_MAXIMUM)
-        return artifact->kind == KIND_SNAPSHOT || artifact->kind == KIND_LATER;
+        return artifact->kind == KIND_SNAPSHOT || artifact->kind == KIND_INDEX ||
+               artifact->kind == KIND_LATER;
     artifact->date = (int64_t)date;
     return true;
 }
@@ -228,8 +266,11 @@ int artifact_parse(const char *document, size_t length, struct artifact *ret_art
                          "The document of the tag is not a JSON object");
     artifact.kind = kind_of_type(json_member_text(json, "artifactType"));
     if (artifact.kind != KIND_FOREIGN) {
-        if (!parse_layers(json_object_get(json, "layers"), &artifact) &&
-            artifact.kind != KIND_LATER)
+        const bool valid = artifact.kind == KIND_INDEX
+                               ? parse_index(json_object_get(json, "annotations"), &artifact)
+                               : parse_layers(json_object_get(json, "layers"), &artifact);
+
+        if (!valid && artifact.kind != KIND_LATER)
             return error_set(error, "snapshot-damaged", EBADMSG,
                              "The document of the tag has invalid layers");
         if (!parse_annotations(json_object_get(json, "annotations"), &artifact))

@@ -20,7 +20,11 @@
 #define LAYER_CHUNKS "application/vnd.stasis.chunks.v1"          /* data/format/chunks.h */
 #define LAYER_PACK "application/vnd.stasis.pack.v1"              /* any number */
 
-enum { ARTIFACT_BYTES_MAXIMUM = 4000000 /* what all registries accept */ };
+enum {
+    ARTIFACT_BYTES_MAXIMUM = 4000000, /* what all registries accept */
+    /* In one manifest of a registry. GitLab takes 200 with the configuration, and ECR 500. */
+    PART_LAYERS_MAXIMUM = 199,
+};
 
 /* Bytes that are named by their digest. */
 struct object {
@@ -61,6 +65,8 @@ enum artifact_kind {
     KIND_SWEEP,    /* announces that objects are being removed */
     KIND_BOARD,    /* an entry of a board */
     KIND_PROBE,    /* of `snapshotctl doctor` */
+    KIND_PART,     /* has some of the layers of a document with many */
+    KIND_INDEX,    /* lists such parts. As it is parsed, its only layer is the whole document. */
 
     /* These are never written. */
     KIND_LATER,   /* of a later version of this program */
@@ -96,6 +102,11 @@ struct artifact_token artifact_token_new(void);
 /* Returns the document, which the caller frees. NULL: it would be too large, or a text is not
  * UTF-8. */
 char *artifact_format(const struct artifact *artifact);
+
+/* Returns the image index for a document that is stored as the object `whole`. `parts` are
+ * manifests. The caller frees the text. NULL: memory is exhausted. */
+char *artifact_format_index(const struct artifact_token *token, const struct object *whole,
+                            const struct object *parts, size_t count);
 
 /* Any JSON object of another program is KIND_FOREIGN, and has nothing else. "snapshot-damaged". */
 int artifact_parse(const char *document, size_t length, struct artifact *ret_artifact,

@@ -144,6 +144,12 @@ int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struc
     return seal_ahead_start(images, writer->seal.temporary, &writer->ahead, error);
 }
 
+void snapshot_writer_distrust_store(struct snapshot_writer *writer)
+{
+    if (writer->upload->packer)
+        packer_distrust_store(writer->upload->packer);
+}
+
 int snapshot_writer_send_ahead(struct snapshot_writer *writer, bool idle,
                                const struct progress *progress, struct error *error)
 {

@@ -59,6 +59,10 @@ const char *snapshot_writer_version(const struct snapshot_writer *writer);
  * to the disk early, too (data/bulk/writeback.h). */
 int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struct error *error);
 
+/* For a snapshot that will be the only copy of its workload: an object store has to show that the
+ * bytes which are not sent to it are right. Must come before snapshot_writer_send_ahead(). */
+void snapshot_writer_distrust_store(struct snapshot_writer *writer);
+
 /*
  * For an object store, begins to send bulk data while it is written; else does nothing. Must come
  * before snapshot_writer_begin_bulk(). With `idle`, that takes only processors that nothing else

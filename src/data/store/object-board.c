@@ -40,7 +40,7 @@ static int write_entry_tag(const struct board *board, const char *name, const ch
     entry.id = text_copy(board->name);
     entry.text = keyring->current ? board_text_encrypt(keyring, store->keys.tenant, tag, text)
                                   : text_copy(text);
-    return tag_write(store, tag, &entry, false, NULL);
+    return tag_write(store, tag, &entry, NULL);
 }
 
 /* Boards ignore interruptions, because a member of a group that is interrupted has to notify the

@@ -9,10 +9,14 @@
 #include "data/store/gc.h"
 #include "data/store/object-cached.h"
 #include "data/store/object-kept.h"
+#include "data/store/object-parts.h"
 #include "data/store/object-sweep.h"
 
 /* A member of a group does not write while it waits or copies, which may take hours. */
 enum { BOARD_SECONDS = 24 * 3600 };
+
+/* Far more than a writer needs from its first part to the index. */
+enum { PART_SECONDS = 3600 };
 
 struct collection {
     struct object_store *store;
@@ -63,6 +67,8 @@ static bool has_expired(const struct collection *collection, const struct tag *t
                !(artifact->id && has_version_of(&collection->tags, artifact->id));
     case KIND_PROBE:
         return is_past(collection, tag, UPLOAD_SECONDS);
+    case KIND_PART:
+        return is_past(collection, tag, PART_SECONDS) && part_is_unused(tag, &collection->tags);
     default:
         return false;
     }
@@ -88,10 +94,11 @@ static int add_item(struct collection *collection, struct gc_item *item, struct 
                : 0;
 }
 
-/* Tags that were given up, and those of sweeps and probes, are of no interest to users. */
+/* Tags that were given up, sweeps, probes and parts are of no interest to users. */
 static bool is_reported(const struct artifact *artifact)
 {
-    return artifact->date > 0 && artifact->kind != KIND_SWEEP && artifact->kind != KIND_PROBE;
+    return artifact->date > 0 && artifact->kind != KIND_SWEEP && artifact->kind != KIND_PROBE &&
+           artifact->kind != KIND_PART;
 }
 
 static int remove_expired_tag(struct collection *collection, struct tag *tag, struct error *error)
@@ -107,6 +114,8 @@ static int remove_expired_tag(struct collection *collection, struct tag *tag, st
         error_move(error, &failure);
         return r;
     }
+    if (r == 0 && !collection->options->dry_run)
+        parts_remove(collection->store, tag);
     if (r == 0 && tag->artifact.kind == KIND_TRASH && is_reported(&tag->artifact)) {
         tag_list_add(&collection->trash, text_copy(tag->name));
         collection->trash.tags[collection->trash.count - 1].artifact = tag->artifact;

@@ -4,7 +4,7 @@
 
 #include "base/basic/fault.h"
 #include "data/store/object-kept.h"
-#include "data/store/object.h"
+#include "data/store/object-parts.h"
 
 /* A registry takes no document whose layers it lacks, and a damaged version has to go, too. */
 static int drop_missing_layers(struct object_store *store, struct artifact *trash,
@@ -28,11 +28,11 @@ static int write_trash(struct object_store *store, const char *name, struct arti
                        struct error *error)
 {
     CLEANUP(error_done) struct error failure = ERROR_INIT;
-    int r = tag_write(store, name, trash, false, &failure);
+    int r = tag_write(store, name, trash, &failure);
 
     if (r == -ENOENT) {
         r = drop_missing_layers(store, trash, error);
-        return r < 0 ? r : tag_write(store, name, trash, false, error);
+        return r < 0 ? r : tag_write(store, name, trash, error);
     }
     if (r < 0)
         error_move(error, &failure);
@@ -97,10 +97,11 @@ static int delete_if_unchanged(struct object_store *store, const struct tag *ver
     /* A registry would delete the other tag, too. So this one first gets a document of its own. */
     if (shared)
         r = tag_write(store, version->name,
-                      &(struct artifact){.kind = KIND_TRASH, .token = artifact_token_new()}, false,
-                      error);
+                      &(struct artifact){.kind = KIND_TRASH, .token = artifact_token_new()}, error);
     if (r == 0)
         r = transfer_delete_tag(store->transfer, version->name, error);
+    if (r == 0 && !shared)
+        parts_remove(store, again.tags);
     return r < 0 ? r : 1;
 }
 
@@ -120,7 +121,7 @@ static int move_to_trash(struct object_store *store, const struct snapshot_name 
     int r = write_trash(store, tag, &trash, error);
 
     if (r == 0 && artifact_is_protected(&version->artifact))
-        r = object_await_rewraps(store, name, error);
+        r = object_await_rewraps(store, name, tag, error);
     if (r < 0)
         return r;
     r = delete_if_unchanged(store, version, error);

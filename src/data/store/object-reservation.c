@@ -48,7 +48,7 @@ int reservation_write(const struct reservation *reservation, const char *tag, in
                                     .version = reservation->version};
 
     *ret_date = upload.date;
-    return tag_write(reservation->store, tag, &upload, false, error);
+    return tag_write(reservation->store, tag, &upload, error);
 }
 
 int reservation_step_back(unsigned attempt, struct error *error)
@@ -180,7 +180,7 @@ static int announce_number(struct reservation *reservation, struct numbers *numb
     atomic_store(reservation->date, date);
     tag_list_done(&reservation->sweeps);
     if (r == 0)
-        r = tags_list(reservation->store, "_", &reservation->sweeps, error);
+        r = tags_list_after(reservation->store, reservation->tag, "_", &reservation->sweeps, error);
     if (r == 0)
         r = find_reserved(reservation, &reservation->sweeps, numbers, error);
     tags_select(&reservation->sweeps, tag_has_prefix, SWEEP_PREFIX);

@@ -42,13 +42,13 @@ static bool claim_counts_at(const struct tag *tag, const void *now)
 
 /* A claim that is written later finds the trash, and its owner gives up. */
 int object_await_rewraps(struct object_store *store, const struct snapshot_name *name,
-                         struct error *error)
+                         const char *trash, struct error *error)
 {
     CLEANUP(tag_list_done) struct tag_list claims = TAG_LIST_INIT;
     CLEANUP(free_ptr)
     char *prefix =
         reservation_prefix(&(struct reservation){.id = name->id, .version = name->version});
-    int r = tags_list(store, prefix, &claims, error);
+    int r = tags_list_after(store, trash, prefix, &claims, error);
     const int64_t end = transfer_date(store->transfer) + CLAIM_SECONDS;
 
     tags_select(&claims, is_rewrap_claim, NULL);
@@ -70,10 +70,11 @@ static bool is_unread_trash(const struct tag *tag, const void *names)
     return !json_object_get(names, tag->name);
 }
 
-static int read_new_trash(const struct rewrapping *rewrapping, struct error *error)
+static int read_new_trash(const struct rewrapping *rewrapping, const char *claim,
+                          struct error *error)
 {
     CLEANUP(tag_list_done) struct tag_list trash = TAG_LIST_INIT;
-    int r = tags_list(rewrapping->store, TRASH_PREFIX, &trash, error);
+    int r = tags_list_after(rewrapping->store, claim, TRASH_PREFIX, &trash, error);
 
     tags_select(&trash, is_unread_trash, rewrapping->trash_tags);
     if (r == 0)
@@ -142,11 +143,13 @@ static int renew_document(const struct rewrapping *rewrapping, const struct snap
 
 /* Returns an outcome. `ret_undecided`: the request that writes the tag may still arrive. */
 static int replace_claimed(const struct rewrapping *rewrapping, const struct snapshot_name *name,
-                           int64_t claim_date, bool *ret_undecided, struct error *error)
+                           const char *claim, int64_t claim_date, bool *ret_undecided,
+                           struct error *error)
 {
     struct object_store *store = rewrapping->store;
     CLEANUP(tag_list_done) struct tag_list read = TAG_LIST_INIT;
-    int r = read_new_trash(rewrapping, error);
+    CLEANUP(free_ptr) char *document = NULL;
+    int r = read_new_trash(rewrapping, claim, error);
     unsigned former;
 
     if (r == 0)
@@ -157,17 +160,19 @@ static int replace_claimed(const struct rewrapping *rewrapping, const struct sna
         return error_set(error, "snapshot-busy", EBUSY,
                          "Its deletion has begun. Delete it again, or wait until `gc` has removed "
                          "the trash");
-    if (transfer_date(store->transfer) >= claim_date + REWRAP_RELIED_SECONDS)
+    r = tag_prepare(store, &read.tags->artifact, &document, error);
+    if (r == 0 && transfer_date(store->transfer) >= claim_date + REWRAP_RELIED_SECONDS)
         return error_set(error, "store-reservation", ETIMEDOUT, "The store answers too slowly");
     former = object_limit_wait(store, REWRAP_WRITE_SECONDS);
-    r = tag_write(store, read.tags->name, &read.tags->artifact, false, error);
+    if (r == 0)
+        r = transfer_put_tag(store->transfer, read.tags->name, document, false, error);
     (void)object_limit_wait(store, former);
     if (r == -ENOENT) {
         error_done(error);
         return error_set(error, "snapshot-damaged", EBADMSG,
                          "The registry lacks one of its objects");
     }
-    *ret_undecided = r < 0;
+    *ret_undecided = r < 0 && document;
     return r < 0 ? r : REWRAP_DONE;
 }
 
@@ -190,7 +195,7 @@ static int rewrap_version(const struct rewrapping *rewrapping, const struct snap
         return r;
     r = reservation_write(&owner, claim, &claim_date, error);
     if (r == 0)
-        r = replace_claimed(rewrapping, name, claim_date, &undecided, error);
+        r = replace_claimed(rewrapping, name, claim, claim_date, &undecided, error);
     if (!undecided) {
         const unsigned former = object_limit_wait(store, CLEANUP_SECONDS);
 

@@ -123,12 +123,14 @@ static int delete_some(struct object_store *store, json_t *candidates, struct sw
 }
 
 /* An upload ends after its version is published. So the uploads come first, and then the tags. */
-static int confirm_candidates(struct object_store *store, int64_t begun, json_t *candidates,
-                              struct sweep *sweep, struct error *error)
+static int confirm_candidates(struct object_store *store, const char *own, int64_t begun,
+                              json_t *candidates, struct sweep *sweep, struct error *error)
 {
     CLEANUP(tag_list_done) struct tag_list uploads = TAG_LIST_INIT, tags = TAG_LIST_INIT;
-    int r = tags_load(store, UPLOAD_PREFIX, &uploads, error);
+    int r = tags_list_after(store, own, UPLOAD_PREFIX, &uploads, error);
 
+    if (r == 0)
+        r = tags_read(store, &uploads, error);
     if (r < 0)
         return r;
     sweep->obstacle = find_live_upload(&uploads, begun);
@@ -149,10 +151,10 @@ static int sweep_announced(struct object_store *store, json_t *candidates, struc
         .kind = KIND_SWEEP, .token = artifact_token_new(), .date = transfer_date(store->transfer)};
     CLEANUP(free_ptr) char *tag = text_format(SWEEP_PREFIX "%s", own.token.text);
     bool settled = true;
-    int r = tag_write(store, tag, &own, false, error);
+    int r = tag_write(store, tag, &own, error);
 
     if (r == 0)
-        r = confirm_candidates(store, own.date, candidates, sweep, error);
+        r = confirm_candidates(store, tag, own.date, candidates, sweep, error);
     while (r == 0 && !sweep->obstacle && json_object_size(candidates) > 0) {
         struct store_traffic before = store_traffic(&store->store), after;
 

@@ -4,8 +4,9 @@
 #include <string.h>
 
 #include "base/basic/array.h"
+#include "base/basic/clock.h"
 #include "data/format/layout.h"
-#include "data/store/object.h"
+#include "data/store/object-parts.h"
 
 #define VERSION_MARK ".v"
 
@@ -13,6 +14,8 @@ enum {
     REGISTRY_TAG_MAXIMUM = 128,
     HASH_DIGITS = 32,
     TAGS_AT_ONCE = 256, /* bounds the memory for documents */
+    LISTING_ATTEMPTS = 5,
+    LISTING_PAUSE_MSEC = 200, /* grows with each attempt */
 };
 
 int version_tag(const struct object_store *store, const char *id, const char *version,
@@ -69,6 +72,7 @@ static void forget_document(struct tag *tag)
     free(STEAL_PTR(tag->problem));
     artifact_done(&tag->artifact);
     tag->exists = false;
+    tag->parts = (struct artifact_token){0};
 }
 
 void tag_list_done(struct tag_list *list)
@@ -96,6 +100,51 @@ int tags_list(struct object_store *store, const char *prefix, struct tag_list *l
     return r;
 }
 
+static bool has_tag(const struct tag_list *list, const char *name)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (text_equal(list->tags[i].name, name))
+            return true;
+    }
+    return false;
+}
+
+/* Quay keeps its listings for two minutes, unless a tag is deleted. */
+static void outdate_listings(struct object_store *store)
+{
+    const struct artifact probe = {
+        .kind = KIND_PROBE, .token = artifact_token_new(), .date = transfer_date(store->transfer)};
+    CLEANUP(free_ptr) char *name = text_format("_doctor.%s", probe.token.text);
+
+    if (tag_write(store, name, &probe, NULL) == 0)
+        (void)transfer_delete_tag(store->transfer, name, NULL);
+}
+
+int tags_list_after(struct object_store *store, const char *own, const char *prefix,
+                    struct tag_list *list, struct error *error)
+{
+    for (unsigned attempt = 0; attempt < LISTING_ATTEMPTS; attempt++) {
+        int r;
+
+        if (attempt > 0) {
+            clock_sleep_msec((attempt - 1) * LISTING_PAUSE_MSEC);
+            if (is_registry(store))
+                outdate_listings(store);
+        }
+        r = tags_list(store, text_starts_with(own, prefix) ? prefix : "_", list, error);
+        if (r < 0)
+            return r;
+        if (has_tag(list, own)) {
+            tags_select(list, tag_has_prefix, prefix);
+            return 0;
+        }
+        tag_list_done(list);
+    }
+    return error_set(error, "store-stale", ESTALE,
+                     "The listing of '%s' lacks the tag '%s', which was just written",
+                     store->store.name, own);
+}
+
 void tags_select(struct tag_list *list, bool (*wanted)(const struct tag *tag, const void *context),
                  const void *context)
 {
@@ -117,18 +166,18 @@ bool tag_has_prefix(const struct tag *tag, const void *prefix)
     return text_starts_with(tag->name, prefix);
 }
 
-static void take_document(struct tag *tag, const struct object_request *request)
+void tag_take_document(struct tag *tag, const char *document, size_t length)
 {
     CLEANUP(error_done) struct error error = ERROR_INIT;
-    const struct buffer *answer = &request->answer;
 
     forget_document(tag);
-    tag->exists = request->request.result != -ENOENT;
-    if (!tag->exists)
-        return;
-    tag->digest = sha256_of(answer->length ? answer->data : "", answer->length);
-    if (artifact_parse(answer->data, answer->length, &tag->artifact, &error) < 0)
+    tag->exists = true;
+    tag->digest = sha256_of(length ? document : "", length);
+    if (artifact_parse(document, length, &tag->artifact, &error) < 0)
         tag->problem = STEAL_PTR(error.message);
+    /* It only repeats those of its document. */
+    if (tag->artifact.kind == KIND_PART)
+        tag->artifact.layer_count = 0;
 }
 
 int tags_read(struct object_store *store, struct tag_list *list, struct error *error)
@@ -142,8 +191,18 @@ int tags_read(struct object_store *store, struct tag_list *list, struct error *e
         r = object_batch_run(store, &batch, error);
         if (r < 0)
             return r;
-        for (size_t i = 0; i < batch.count; i++)
-            take_document(&list->tags[first + i], &batch.requests[i]);
+        for (size_t i = 0; i < batch.count; i++) {
+            const struct object_request *request = &batch.requests[i];
+
+            if (request->request.result == -ENOENT)
+                forget_document(&list->tags[first + i]);
+            else
+                tag_take_document(&list->tags[first + i], request->answer.data,
+                                  request->answer.length);
+        }
+        r = parts_resolve(store, list->tags + first, batch.count, error);
+        if (r < 0)
+            return r;
     }
     return 0;
 }
@@ -163,17 +222,29 @@ int tag_load(struct object_store *store, const char *name, struct tag_list *list
     return tags_read(store, list, error);
 }
 
-int tag_write(struct object_store *store, const char *name, const struct artifact *artifact,
-              bool exclusive, struct error *error)
+int tag_prepare(struct object_store *store, const struct artifact *artifact, char **ret_document,
+                struct error *error)
 {
     CLEANUP(free_ptr) char *document = artifact_format(artifact);
-    int r;
+    int r = document ? object_connect(store, error)
+                     : error_set(error, "snapshot-write", EFBIG,
+                                 "The document of a tag is too large, or is not text");
 
-    if (!document)
-        return error_set(error, "snapshot-write", EFBIG,
-                         "The document of the tag '%s' is too large, or is not text", name);
-    r = object_connect(store, error);
-    return r < 0 ? r : transfer_put_tag(store->transfer, name, document, exclusive, error);
+    if (r < 0)
+        return r;
+    if (is_registry(store) && artifact->layer_count > PART_LAYERS_MAXIMUM)
+        return parts_write(store, artifact, document, ret_document, error);
+    *ret_document = STEAL_PTR(document);
+    return 0;
+}
+
+int tag_write(struct object_store *store, const char *name, const struct artifact *artifact,
+              struct error *error)
+{
+    CLEANUP(free_ptr) char *document = NULL;
+    int r = tag_prepare(store, artifact, &document, error);
+
+    return r < 0 ? r : transfer_put_tag(store->transfer, name, document, false, error);
 }
 
 int tag_give_up(struct object_store *store, const char *name, enum artifact_kind kind,
@@ -186,8 +257,7 @@ int tag_give_up(struct object_store *store, const char *name, enum artifact_kind
         r = transfer_delete_tag(store->transfer, name, &failure);
     if (error_is(&failure, "store-refused") || error_is(&failure, "store-denied"))
         return tag_write(store, name,
-                         &(struct artifact){.kind = kind, .token = artifact_token_new()}, false,
-                         error);
+                         &(struct artifact){.kind = kind, .token = artifact_token_new()}, error);
     if (r < 0)
         error_move(error, &failure);
     return r;

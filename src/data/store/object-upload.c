@@ -31,8 +31,7 @@ struct object_upload {
     char *claim; /* NULL: none was written */
     int64_t claim_date;
     bool is_relayed;    /* `snapshot` has the signature and the wrapped key of its original */
-    bool must_recheck;  /* a sweep may have removed objects that were sent or skipped */
-    bool lacks_objects; /* the server has refused the tag for that reason */
+    bool lacks_objects; /* so the attempt has failed */
     bool undecided;     /* the request that publishes may still arrive */
 };
 
@@ -70,7 +69,6 @@ int object_begin_relay(struct store *base, const struct artifact *original, cons
         original ? artifact_copy_protection(original) : (struct artifact){.kind = KIND_SNAPSHOT};
     upload->snapshot.token = artifact_token_new();
     upload->snapshot.date = transfer_date(store->transfer);
-    upload->must_recheck = upload->reservation.sweeps.count > 0;
     upload->upload.version = upload->reservation.version;
     upload->upload.packer = packer_new(store->transfer, base->cache, upload->upload.key);
     packer_set_scratch(upload->upload.packer, base->scratch);
@@ -107,6 +105,25 @@ static int send_objects(struct object_upload *upload, const struct store_content
                           error);
 }
 
+/* The store may have lost what it has accepted, or what it had when it was asked. */
+static int confirm_objects(struct object_upload *upload, struct error *error)
+{
+    CLEANUP(object_batch_done) struct object_batch batch = OBJECT_BATCH_INIT;
+    int r;
+
+    for (size_t i = 0; i < upload->snapshot.layer_count; i++)
+        object_batch_add(&batch, TRANSFER_OBJECT_HEAD, NULL, &upload->snapshot.layers[i]);
+    r = object_batch_run(upload->reservation.store, &batch, error);
+    for (size_t i = 0; r == 0 && i < batch.count; i++) {
+        if (batch.requests[i].request.result < 0)
+            r = error_set(error, "store-not-found", ENOENT,
+                          "The store has lost the object %s, although it was sent: %s",
+                          sha256_to_hex(&upload->snapshot.layers[i].digest).text,
+                          batch.requests[i].request.error.message);
+    }
+    return r;
+}
+
 static void give_up_claim(struct object_upload *upload)
 {
     struct object_store *store = upload->reservation.store;
@@ -139,7 +156,7 @@ static int try_claim(struct object_upload *upload, struct tag_list *existing, st
         upload->claim = text_format("%s%s" CLAIM_SUFFIX, prefix, artifact_token_new().text);
     r = reservation_write(&upload->reservation, upload->claim, &upload->claim_date, error);
     if (r == 0)
-        r = tags_list(store, prefix, &rivals, error);
+        r = tags_list_after(store, upload->claim, prefix, &rivals, error);
     tags_select(&rivals, is_other_claim, upload->claim);
     if (r == 0)
         r = tags_read(store, &rivals, error);
@@ -220,15 +237,29 @@ static int find_outcome(struct object_upload *upload, int result, struct error *
     return result;
 }
 
+/* A rewrap may have replaced the document already, but keeps its token. */
+static int read_version_back(struct object_upload *upload, struct error *error)
+{
+    CLEANUP(tag_list_done) struct tag_list found = TAG_LIST_INIT;
+    int r = tag_load(upload->reservation.store, upload->tag, &found, error);
+
+    if (r < 0 || text_equal(found.tags->artifact.token.text, upload->snapshot.token.text))
+        return r;
+    return error_set(error, "store-stale", ESTALE,
+                     "'%s' has accepted the tag '%s', but does not return it",
+                     upload->upload.store->name, upload->tag);
+}
+
 /* An interruption has to wait here: it would leave the outcome unknown. */
-static int write_version(struct object_upload *upload, struct error *error)
+static int write_version(struct object_upload *upload, const char *document, struct error *error)
 {
     static const char *const refusals[] = {"store-denied", "store-refused", "store-not-found",
-                                           "snapshot-write", NULL};
+                                           NULL};
     struct object_store *store = upload->reservation.store;
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     unsigned former = object_limit_wait(store, PUBLISH_SECONDS);
-    int r = tag_write(store, upload->tag, &upload->snapshot, true, &failure);
+    const int written = transfer_put_tag(store->transfer, upload->tag, document, true, &failure);
+    int r = written;
     bool refused = error_is_one_of(&failure, refusals), was_undecided = upload->undecided;
 
     upload->lacks_objects = r == -ENOENT;
@@ -238,7 +269,9 @@ static int write_version(struct object_upload *upload, struct error *error)
         upload->undecided = was_undecided || (upload->undecided && !refused);
     }
     if (r == 0) {
-        r = fault_point("image-published", &failure);
+        r = written == 0 ? read_version_back(upload, &failure) : 0;
+        if (r == 0)
+            r = fault_point("image-published", &failure);
         if (r < 0)
             withdraw_version(upload, r, &failure);
     }
@@ -252,14 +285,18 @@ static int try_publishing(struct object_upload *upload, const struct store_conte
                           struct error *error)
 {
     CLEANUP(tag_list_done) struct tag_list existing = TAG_LIST_INIT;
+    CLEANUP(free_ptr) char *document = NULL;
     int r = reservation_check(&upload->reservation, error);
 
     if (r == 0)
         r = send_objects(upload, contents, error);
-    if (r == 0 && upload->must_recheck) {
+    if (r == 0)
         r = reservation_await_sweeps(&upload->reservation, error);
+    if (r == 0) {
+        r = confirm_objects(upload, error);
         if (r == 0)
-            r = send_objects(upload, contents, error);
+            r = tag_prepare(upload->reservation.store, &upload->snapshot, &document, error);
+        upload->lacks_objects = r == -ENOENT;
     }
     if (r == 0)
         r = fault_point("image-rename", error);
@@ -268,7 +305,7 @@ static int try_publishing(struct object_upload *upload, const struct store_conte
     if (r == 0)
         r = existing.count && existing.tags->exists
                 ? recognize_version(upload, existing.tags, error)
-                : write_version(upload, error);
+                : write_version(upload, document, error);
     if (r == 0 && !contents->send)
         kept_record_add(upload->upload.store, contents->directory, upload->snapshot.token.text);
     if (r == 0 || !upload->undecided)
@@ -276,8 +313,8 @@ static int try_publishing(struct object_upload *upload, const struct store_conte
     return r;
 }
 
-/* A registry collects its garbage without regard for reservations, but it refuses a tag whose
- * objects it has removed. */
+/* Objects are sent again if a sweep has removed them, or a registry, which collects its garbage
+ * without regard for reservations. */
 int object_publish(struct store_upload *base, const struct store_contents *contents,
                    struct error *error)
 {

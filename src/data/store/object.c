@@ -231,9 +231,7 @@ static struct blobs *object_blobs(struct store_version *version)
     struct blobs *blobs = blobs_of_packs(as_object_store(version->store)->transfer,
                                          version->store->cache, version->objects, version->key);
 
-    /* Without signatures, a snapshot that the key opens is also one that an owner of it has made.
-     */
-    blobs->is_signed = version->signer || version->key;
+    blobs->is_signed = version->signer != NULL;
     return blobs;
 }
 

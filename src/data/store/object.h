@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A store in S3 or in a registry (docs/snapshot-format.md). It has objects and tags
+ * A store in a bucket or a registry (docs/snapshot-format.md). It has objects and tags
  * (data/remote/transfer.h), and no locks, renames or conditional writes. It relies on one thing:
  * a request sees the effect of all requests that were answered before it began.
  *
  * Where two processes must exclude each other, each writes a tag first and then looks for the
- * other's. At least one of them finds it.
+ * other's. At least one of them finds it, if each listing has the tag of its own process.
  */
 #pragma once
 
@@ -27,6 +27,7 @@ int object_store_open(const char *url, const struct store_options *options,
 #define TRASH_PREFIX "_trash."
 #define SWEEP_PREFIX "_sweep."
 #define BOARD_PREFIX "_board."
+#define PART_PREFIX "_part."
 #define CLAIM_SUFFIX ".claim" /* of an upload that is publishing its version */
 
 /* How long a tag counts after its date, by the server's clock. Its owner stops relying on it well
@@ -42,6 +43,7 @@ struct tag {
     char *problem; /* NULL, unless its document is invalid */
     struct sha256 digest;
     struct artifact artifact; /* KIND_FOREIGN if it is missing or invalid */
+    struct artifact_token parts; /* empty, unless the tag has an index (object-parts.h) */
 };
 
 struct tag_list {
@@ -141,10 +143,18 @@ void tag_list_done(struct tag_list *list);
 int tags_list(struct object_store *store, const char *prefix, struct tag_list *list,
               struct error *error);
 
+/* The same after the caller has written the tag `own`, which begins with '_'. "store-stale": no
+ * listing shows that tag, so they may lack those of others, too. */
+int tags_list_after(struct object_store *store, const char *own, const char *prefix,
+                    struct tag_list *list, struct error *error);
+
 /* Keeps only the tags for which the function returns true. */
 void tags_select(struct tag_list *list, bool (*wanted)(const struct tag *tag, const void *context),
                  const void *context);
 bool tag_has_prefix(const struct tag *tag, const void *prefix);
+
+/* Gives a tag this document. One that is invalid becomes its `problem`. */
+void tag_take_document(struct tag *tag, const char *document, size_t length);
 
 /* Reads the documents of all tags in the list, or reads them again. */
 int tags_read(struct object_store *store, struct tag_list *list, struct error *error);
@@ -155,9 +165,14 @@ int tags_load(struct object_store *store, const char *prefix, struct tag_list *l
 int tag_load(struct object_store *store, const char *name, struct tag_list *list,
              struct error *error);
 
-/* -EFBIG: the artifact does not fit into a document. */
+/* Returns what the tag of an artifact has to get, which the caller frees. In a registry it may
+ * write parts for that. -EFBIG: the artifact does not fit into a document. */
+int tag_prepare(struct object_store *store, const struct artifact *artifact, char **ret_document,
+                struct error *error);
+
+/* The same, and writes the tag. */
 int tag_write(struct object_store *store, const char *name, const struct artifact *artifact,
-              bool exclusive, struct error *error);
+              struct error *error);
 
 /* Removes a tag that is no version. If the server refuses, marks it as given up instead. */
 int tag_give_up(struct object_store *store, const char *name, enum artifact_kind kind,
@@ -198,7 +213,7 @@ int object_find_parents(struct object_store *store, const char *id, const struct
 /* Waits until no process replaces the document of this version. The caller has written its trash.
  */
 int object_await_rewraps(struct object_store *store, const struct snapshot_name *name,
-                         struct error *error);
+                         const char *trash, struct error *error);
 
 /* --- the other operations --- */
 

@@ -99,6 +99,8 @@ int capture_stage(struct capture *capture, struct error *error)
     if (r < 0)
         return r;
     snapshot_writer_set_compression(snapshot->writer, request->compression);
+    if (!request->leave_running)
+        snapshot_writer_distrust_store(snapshot->writer);
     /* The process that sends starts before descriptors of device memory are open here. The pause of
      * a source that continues must not grow by its work. With model files, most of the bulk data
      * will never be sent. */

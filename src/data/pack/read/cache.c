@@ -124,15 +124,13 @@ void pack_cache_release(struct pack_queue *queue, struct read_part *part, bool v
 /* --- parts that the cache has --- */
 
 /* The checksums of callers find damage, but can be matched on purpose. A command without keys may
- * have read a forged table, and have put its chunks under the name of a signed pack. The tag of an
- * encrypted chunk is checked in any case, and is bound to its digest. */
-bool pack_cache_is_trusted(const struct pack_queue *queue, const struct pack_read *read,
-                           const struct chunk *chunk)
+ * have read a forged table, and have put its chunks under the name of a signed pack. The cipher
+ * does not prevent that, because machines that can't sign have the encryption key, too. */
+bool pack_cache_is_trusted(const struct pack_queue *queue, const struct pack_read *read)
 {
     const struct pack_set *set = queue->set;
 
-    return read->io->caller_checks &&
-           (!set->base.is_signed || set->temporary || chunk->cipher != CHUNK_CIPHER_NONE);
+    return read->io->caller_checks && (!set->base.is_signed || set->temporary);
 }
 
 static void count_cache_hit(const struct pack_set *set, size_t length)
@@ -147,7 +145,7 @@ static void count_cache_hit(const struct pack_set *set, size_t length)
 
 static int decode_cached_part(struct pack_queue *queue, struct read_part *part)
 {
-    const bool trusted = pack_cache_is_trusted(queue, part->read, part->chunks[0]);
+    const bool trusted = pack_cache_is_trusted(queue, part->read);
 
     part->read->io->unchecked |= trusted;
     return read_part_decode(queue, part, !trusted);

@@ -166,9 +166,8 @@ void read_part_finish(struct pack_queue *queue, struct read_part *part, int resu
 
 /* --- cache.c --- */
 
-/* Whether a read may get this chunk from the cache without a look at its digest. */
-bool pack_cache_is_trusted(const struct pack_queue *queue, const struct pack_read *read,
-                           const struct chunk *chunk);
+/* Whether a read may get chunks from the cache without a look at their digests. */
+bool pack_cache_is_trusted(const struct pack_queue *queue, const struct pack_read *read);
 
 /* Starts to read bytes that are unchanged in their pack straight into a read, from `position` on.
  * Returns false if the cache can't do that. */

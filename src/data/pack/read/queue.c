@@ -56,7 +56,7 @@ static size_t select_read_chunks(struct pack_queue *queue, struct pack_read *rea
 
     while (chunk < end) {
         const bool direct = queue->set->base.cached && chunk_is_unchanged(chunk) &&
-                            pack_cache_is_trusted(queue, read, chunk);
+                            pack_cache_is_trusted(queue, read);
         const struct chunk *next = direct ? skip_unchanged_run(chunk, end) : chunk + 1;
         const size_t position = MAX(chunk->start, offset) - offset;
         const size_t length =

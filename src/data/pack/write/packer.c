@@ -29,7 +29,6 @@ struct packer {
     /* What the last leaf has sent: the manifest, the table and the packs. NULL until it has. */
     struct object *objects;
     size_t object_count;
-    struct sha256 text_digest; /* of that manifest, before any encryption */
 };
 
 struct packer *packer_new(struct transfer *transfer, struct cache *cache,
@@ -45,6 +44,11 @@ struct packer *packer_new(struct transfer *transfer, struct cache *cache,
 void packer_set_compression(struct packer *packer, enum compression compression)
 {
     packer->setup.compression = compression;
+}
+
+void packer_distrust_store(struct packer *packer)
+{
+    packer->setup.distrusts = true;
 }
 
 void packer_set_scratch(struct packer *packer, const char *scratch)
@@ -190,50 +194,17 @@ static int send_snapshot(struct packer *packer, int directory, const struct mani
     return r;
 }
 
-/* Returns 1 if the store has all that was sent, else 0 or a negative errno. */
-static int look_up_objects(const struct packer *packer, struct error *error)
-{
-    const size_t count = packer->object_count;
-    CLEANUP(free_ptr) struct transfer_request *requests = allocate(count * sizeof *requests);
-    CLEANUP(free_transfer_channel) struct transfer_channel *channel = NULL;
-    int r = transfer_channel_new(packer->setup.transfer, &channel, error);
-    bool missing = false;
-
-    for (size_t i = 0; r == 0 && i < count; i++) {
-        requests[i] =
-            (struct transfer_request){.verb = TRANSFER_OBJECT_HEAD, .object = packer->objects[i]};
-        transfer_submit(channel, &requests[i]);
-    }
-    for (size_t left = count; r == 0 && !missing && left > 0;) {
-        const struct transfer_request *request = transfer_complete(channel, INTERRUPT_CHECK_MSEC);
-
-        /* Sending again reports a failure that lasts. */
-        missing = request && request->result < 0;
-        left -= request != NULL;
-        r = interrupt_check(error);
-    }
-    transfer_channel_free(STEAL_PTR(channel));
-    for (size_t i = 0; i < count; i++)
-        error_done(&requests[i].error);
-    return r < 0 ? r : !missing;
-}
-
 int packer_finish(struct packer *packer, int directory, const struct manifest *manifest,
                   const char *text, const struct progress *progress,
                   struct snapshot_objects *ret_objects, struct error *error)
 {
-    const struct sha256 digest = sha256_of(text, strlen(text));
-    const bool repeated = packer->objects && sha256_equal(&packer->text_digest, &digest);
-    int r = repeated ? look_up_objects(packer, error) : 0;
+    int r = send_snapshot(packer, directory, manifest, text, progress, error);
     size_t packs;
 
-    if (r == 0)
-        r = send_snapshot(packer, directory, manifest, text, progress, error);
     if (r < 0) {
         leaf_abandon(&packer->leaf);
         return r;
     }
-    packer->text_digest = digest;
     packs = packer->object_count - 2;
     *ret_objects = (struct snapshot_objects){.manifest = packer->objects[0],
                                              .chunks = packer->objects[1],

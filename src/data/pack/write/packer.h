@@ -80,6 +80,10 @@ void packer_set_compression(struct packer *packer, enum compression compression)
 void packer_set_scratch(struct packer *packer, const char *scratch);
 void packer_set_parent_search(struct packer *packer, parent_search *search, void *context);
 
+/* Also comes before them. Each pack that the store has already is then read and compared with its
+ * digest, instead of only being looked up. "snapshot-damaged" if a wrong one can't be replaced. */
+void packer_distrust_store(struct packer *packer);
+
 /* Optional. Begins to send the shards beneath `directory` while they are written, and returns the
  * journal for their writers (data/pack/write/journal.h), which belongs to the packer. With `idle`,
  * the work takes only processors that nothing else wants, until packer_raise_priority() or
@@ -90,8 +94,8 @@ int packer_follow(struct packer *packer, int directory, bool idle, struct journa
 void packer_raise_priority(struct packer *packer);
 
 /* Sends what the store lacks of the files that `manifest` lists, beneath `directory`, and `text`,
- * which is its manifest.json. May be called again, and then looks whether the store still has
- * everything. Without packer_follow(), the same files and parents always give the same objects. The
+ * which is its manifest.json. May be called again, to send what the store has lost.
+ * Without packer_follow(), the same files and parents always give the same objects. The
  * caller releases them. */
 int packer_finish(struct packer *packer, int directory, const struct manifest *manifest,
                   const char *text, const struct progress *progress,

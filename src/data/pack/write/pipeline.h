@@ -17,6 +17,7 @@ struct pipeline_setup {
     void *search_context;
     int directory;
     const struct journal *journal; /* may be NULL */
+    bool distrusts;                /* see packer_distrust_store() */
     bool idle;                     /* see packer_follow() */
     /* In shared memory: bytes of files that need no sending, because they are zero, the store has
      * them, or compression has saved them. */

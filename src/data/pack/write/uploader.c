@@ -98,6 +98,8 @@ struct upload_job {
     int spool;
     struct upload_body body;
     struct transfer_request request;
+    struct sha256_state *reading; /* of the copy in the store, while that is read */
+    unsigned wrong_reads;
 };
 
 struct uploader {
@@ -195,6 +197,7 @@ static void release_upload(struct upload_job *upload)
     upload_body_done(&upload->body);
     pending_pack_done(&upload->pending);
     error_done(&upload->request.error);
+    sha256_free(STEAL_PTR(upload->reading));
 }
 
 static void submit_upload(struct uploader *uploader, struct upload_job *upload,
@@ -317,6 +320,7 @@ static int upload_missing(struct uploader *uploader, struct upload_job *upload, 
     error_done(&upload->request.error);
     if (upload->kind == UPLOAD_SHARED) {
         uploader->plan->index.packs[upload->pending.pack].dropped = true;
+        uploader->confirming--;
         return 0;
     }
     r = pending_pack_open(&upload->pending, uploader->setup->directory, upload->spool,
@@ -326,24 +330,76 @@ static int upload_missing(struct uploader *uploader, struct upload_job *upload, 
     return r;
 }
 
+static void digest_stored_bytes(struct transfer_request *request, uint64_t offset, const void *data,
+                                size_t length)
+{
+    (void)offset;
+    sha256_update(UPLOAD_OF(request, request)->reading, data, length);
+}
+
+static void read_stored_pack(struct uploader *uploader, struct upload_job *upload)
+{
+    const struct object *object = &upload->pending.object;
+
+    upload->reading = sha256_begin();
+    upload->request = transfer_get_request(object, 0, object->bytes, 1, digest_stored_bytes);
+    uploader->requests++;
+    transfer_submit(uploader->channel, &upload->request);
+}
+
+static bool has_read_other_bytes(struct upload_job *upload)
+{
+    CLEANUP(free_sha256) struct sha256_state *state = STEAL_PTR(upload->reading);
+    struct sha256 digest;
+
+    if (!state || upload->request.result < 0)
+        return false;
+    digest = sha256_finish(state);
+    return !sha256_equal(&digest, &upload->pending.object.digest);
+}
+
+/* Bytes may be damaged on their way, so a pack is read several times. One that stays wrong is sent
+ * and then read again, because a registry does not replace a blob that it has. */
+static int handle_wrong_read(struct uploader *uploader, struct upload_job *upload,
+                             struct error *error)
+{
+    if (++upload->wrong_reads % TRANSFER_GET_ATTEMPTS != 0) {
+        read_stored_pack(uploader, upload);
+        return 0;
+    }
+    if (upload->wrong_reads == TRANSFER_GET_ATTEMPTS)
+        return upload_missing(uploader, upload, error);
+    return error_set(error, "snapshot-damaged", EBADMSG,
+                     "The store has a damaged copy of the object %s, and does not replace it. Try "
+                     "again with --no-share",
+                     sha256_to_hex(&upload->pending.object.digest).text);
+}
+
 static int continue_upload(struct uploader *uploader, struct upload_job *upload,
                            struct error *error)
 {
     struct transfer_request *request = &upload->request;
-    const bool looked_up = request->verb == TRANSFER_OBJECT_HEAD;
+    const bool sent = request->verb == TRANSFER_OBJECT_PUT;
 
-    uploader->requests--;
-    uploader->confirming -= upload->kind == UPLOAD_SHARED;
     upload_body_done(&upload->body);
-    if (looked_up && (request->result == -ENOENT || error_is(&request->error, "snapshot-damaged")))
+    if (has_read_other_bytes(upload))
+        return handle_wrong_read(uploader, upload, error);
+    if (!sent && upload->wrong_reads < TRANSFER_GET_ATTEMPTS &&
+        (request->result == -ENOENT || error_is(&request->error, "snapshot-damaged")))
         return upload_missing(uploader, upload, error);
     if (request->result < 0) {
         error_move(error, &request->error);
         return request->result;
     }
+    if (sent ? upload->wrong_reads > 0
+             : request->verb == TRANSFER_OBJECT_HEAD && uploader->setup->distrusts) {
+        read_stored_pack(uploader, upload);
+        return 0;
+    }
+    uploader->confirming -= upload->kind == UPLOAD_SHARED;
     if (upload->kind != UPLOAD_PACK)
         return 0;
-    if (looked_up)
+    if (!sent && upload->wrong_reads < TRANSFER_GET_ATTEMPTS)
         atomic_fetch_add(uploader->setup->skipped, upload->pending.object.bytes);
     pass_to_cache(uploader, upload);
     return 0;
@@ -372,6 +428,7 @@ int uploader_wait(struct uploader *uploader, int fd, int timeout_msec, struct er
     while (r == 0 && uploader->requests > 0 &&
            (request = transfer_complete(uploader->channel, 0))) {
         answered = true;
+        uploader->requests--;
         r = continue_upload(uploader, UPLOAD_OF(request, request), error);
     }
     if (!answered)

@@ -344,6 +344,15 @@ static int answer_get(const struct transfer *transfer, struct transfer_request *
     return 0;
 }
 
+static int answer_head(const struct transfer *transfer, struct transfer_request *request)
+{
+    int r = travel(transfer, &request->error);
+
+    if (r < 0 || json_object_get(bucket.objects, sha256_to_hex(&request->object.digest).text))
+        return r;
+    return error_set(&request->error, "store-not-found", ENOENT, "No such object");
+}
+
 struct transfer_request *simulated_transfer_complete(struct transfer_channel *channel,
                                                      int timeout_msec)
 {
@@ -352,11 +361,14 @@ struct transfer_request *simulated_transfer_complete(struct transfer_channel *ch
 
     (void)timeout_msec;
     channel->pending[chosen] = channel->pending[--channel->count];
-    request->result =
-        request->verb == TRANSFER_TAG_GET
-            ? answer_get(channel->transfer, request)
-            : request_change(channel->transfer, request->verb,
-                             sha256_to_hex(&request->object.digest).text, NULL, &request->error);
+    if (request->verb == TRANSFER_TAG_GET)
+        request->result = answer_get(channel->transfer, request);
+    else if (request->verb == TRANSFER_OBJECT_HEAD)
+        request->result = answer_head(channel->transfer, request);
+    else
+        request->result =
+            request_change(channel->transfer, request->verb,
+                           sha256_to_hex(&request->object.digest).text, NULL, &request->error);
     return request;
 }
 
