@@ -10,9 +10,9 @@ import sys
 import tarfile
 
 import pytest
-from formats import MACHINE_LACKS, directory_in_snapshots  # noqa: F401 (a fixture)
+from formats import MACHINE_LACKS, check, directory_in_snapshots  # noqa: F401 (a fixture)
 
-from harness import SOURCE, Skip, alive, contains, equal, program, read
+from harness import SOURCE, Skip, alive, contains, equal, program, read, stores
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl, expect_gone
 
@@ -116,6 +116,27 @@ def test_running_workload(product, archive, folder):
     expect_gone(source)
     copy = product.restore("running")
     equal((copy.name, alive(copy.pid)), ("running", True))
+
+
+@archives("stores")
+@pytest.mark.parametrize("server_type", [stores.Minio, stores.Registry], ids=["bucket", "registry"])
+def test_object_stores(product, archive, server_type, folder, monkeypatch, own_network):
+    unpack(archive, folder)
+    with tarfile.open(FIXTURES / "format-2/pid.tar.xz") as tar:
+        tar.extractall(DIRECTORY, [member for member in tar if not member.name.startswith("root")])
+    with server_type() as server:
+        if server_type is stores.Registry:
+            shutil.copytree(folder / "registry", server.folder / "data", dirs_exist_ok=True)
+        else:
+            for path in folder.glob("bucket/*/*/*"):
+                server.call("PUT", f"/{stores.BUCKET}/{path.relative_to(folder / 'bucket')}", path.read_bytes())
+        for name, value in server.environment.items():
+            monkeypatch.setenv(name, value)
+        log = (DIRECTORY / "log").read_bytes()
+        for name, keys in (("plain", []), ("protected", ["--keys", str(folder / "keys")])):
+            (DIRECTORY / "log").write_bytes(log)
+            product.store = ["--store", server.store(name).url, "--cache", "none", *keys]
+            check(product, "pid")
 
 
 @pytest.fixture(name="driver")
