@@ -17,7 +17,7 @@ storage:
     # ReadWriteOnce does for one node.
     accessMode: ReadWriteMany
     basePath: /checkpoints
-  # The rest is for s3 and oci (docs/kubernetes.md, "A bucket or a registry").
+  # The rest is for s3, az and oci (docs/kubernetes.md, "A bucket or a registry").
   s3:
     # s3://BUCKET/PREFIX or s3://HOST/BUCKET/PREFIX; or else bucket and prefix
     uri: ""
@@ -38,6 +38,12 @@ storage:
         key: credentials
     # caBundleConfigMapRef: a ConfigMap with the key ca.crt, or {name: NAME, key: KEY}
     tls: {}
+  az:
+    # az://ACCOUNT.blob.core.windows.net/CONTAINER/PREFIX
+    uri: ""
+    # A Secret with the key AZURE_STORAGE_KEY, AZURE_STORAGE_SAS_TOKEN or
+    # AZURE_STORAGE_CONNECTION_STRING. Without a Secret, the workload identity is used.
+    credentialsSecretRef: ""
   oci:
     # oci://REGISTRY/REPOSITORY
     uri: ""

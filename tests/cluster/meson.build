@@ -14,6 +14,8 @@ endforeach
 cluster_environment = {'SNAPSHOTCTL': snapshotctl.full_path()}
 test('cluster/vllm', python, args: [harness_program, files('one_label.py'), images, 'vllm_rollout', 'vllm_model'],
   env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
+test('cluster/vllm-azure', python, args: [harness_program, files('one_label.py'), images, 'vllm_azure'],
+  env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
 foreach name, run : clusters
   test('cluster/' + name, python, args: [harness_program, files(name + '.py'), run[1]],
     env: cluster_environment, suite: run[0], protocol: 'tap', timeout: name == 'stories' ? 3600 : 7200)

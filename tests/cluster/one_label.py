@@ -28,7 +28,7 @@ import suite  # noqa: E402
 import upgrade  # noqa: E402
 import webhook  # noqa: E402
 from api import is_ready, wait_until  # noqa: E402
-from harness import contains, equal, expect  # noqa: E402
+from harness import contains, equal, expect, stores  # noqa: E402
 from harness.processes import kill_at_once  # noqa: E402
 from labelled import apply, expect_states, kubectl, log_of, name_of, report_of, scale, settled  # noqa: E402
 from labelled import completion_of, deployed, expect_replaced, snapshot_of, state_of  # noqa: E402
@@ -433,10 +433,26 @@ TESTS = [upgrade.test_upgrade, *real_vllm.TESTS, test_other_weights, test_canary
          test_container_hooks]
 
 
+def run_with_azure(cluster, report):
+    stores.runtime("azurite")  # may have to be fetched
+    with store_bench.network_of(cluster), store_bench.new_server("az") as server:
+        bench = store_bench.Bench(cluster, "az", server)
+        cluster.namespace(NAMESPACE)
+        bench.install(features={"auto": {"enabled": True}}, plainHttp=True)
+        made = with_label(servers.deployment("any", "any"))
+        wait_until(lambda: startup_probe_of(cluster, made), "the webhook")
+        if not report.run(real_vllm.test_vllm_azure, bench):
+            bench.agents.print_logs()
+
+
 def run_tests(cluster, report):
     for image in (server_images.LLAMA, server_images.CUDA, server_images.VLLM):
         cluster.load(image)
     servers.model_folder(cluster)  # may have to be fetched, which the network of the cluster can't
+    if report.wants(real_vllm.test_vllm_azure):
+        run_with_azure(cluster, report)
+    if not any(map(report.wants, TESTS)):
+        return
     with store_bench.network_of(cluster), store_bench.new_server("s3", tls=True) as server:
         bench = store_bench.Bench(cluster, "s3", server)
         cluster.namespace(NAMESPACE)

@@ -252,4 +252,12 @@ def test_vllm_model(bench):
         equal(expect_new_model(cluster, "/models/plain/model.safetensors"), second)
 
 
+@by_name  # in the suite engines-long, with a cluster of its own
+def test_vllm_azure(bench):
+    """The example's vLLM is saved with its label, and restored on the other node from a container of Azurite"""
+    test_vllm(bench)
+    expect(sum(bench.counted(node, "received_bytes", "restore", "prefetch") for node in ("n1", "n2")) > 100 << 20,
+           "the snapshot to come from the store")
+
+
 TESTS = [test_vllm, test_vllm_rollout, test_vllm_model]

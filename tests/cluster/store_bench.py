@@ -12,7 +12,7 @@ import control
 import pictures
 import product
 from checkpoints import DYNAMO, NAMESPACE
-from harness import Skip, stores
+from harness import Skip, cloud_servers, stores
 
 HOME = "stasis"
 SECRET = "store"
@@ -38,7 +38,8 @@ def network_of(cluster):
 
 
 def new_server(kind, **options):
-    return (stores.Minio if kind == "s3" else stores.Registry)(address=control.ADDRESS, **options)
+    return {"s3": stores.Minio, "az": cloud_servers.Azurite, "oci": stores.Registry}[kind](address=control.ADDRESS,
+                                                                                           **options)
 
 
 class Bench:
@@ -63,6 +64,8 @@ class Bench:
     def set_secret(self, host, password=None):
         if self.kind == "s3":
             data = {"AWS_ACCESS_KEY_ID": stores.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": password or stores.SECRET_KEY}
+        elif self.kind == "az":
+            data = {name: value for name, value in self.store().environment.items() if name.startswith("AZURE_")}
         else:
             data = {".dockerconfigjson": json.dumps({"auths": {host: {
                 "username": stores.USER, "password": password or stores.PASSWORD}}})}
@@ -79,11 +82,11 @@ class Bench:
         self.apply({"kind": "ConfigMap", "metadata": {"name": "authority"},
                     "data": {"ca.crt": stores.authority()[0].read_text()}})
         variables = {**NO_CLOUD, "STASIS_STORE_TIMEOUT": str(STALL_SECONDS), **(variables or {})}
+        tls = {} if self.kind == "az" else {"tls": {"caBundleConfigMapRef": "authority"}}
         values = self.cluster.directory / "store-values.json"
         values.write_text(json.dumps({
             "storage": {"type": self.kind, "env": [{"name": key, "value": value} for key, value in variables.items()],
-                        self.kind: {"uri": self.url, "credentialsSecretRef": self.name(SECRET),
-                                    "tls": {"caBundleConfigMapRef": "authority"}}, **storage},
+                        self.kind: {"uri": self.url, "credentialsSecretRef": self.name(SECRET), **tls}, **storage},
             "daemonset": {"image": {"tag": "test"}}, "runtime": {"storageDir": "/var/lib/containerd"},
             "rbac": {"namespaceRestricted": False}, "config": {"restore": {"storeTimeoutSeconds": STALL_SECONDS}},
             **(features or FEATURES)}))

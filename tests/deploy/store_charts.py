@@ -51,6 +51,25 @@ def test_no_volume(tool):
               [f"/var/lib/stasis-agent/scratch/my-app.{name}-agent", "/var/lib/stasis-agent/cache"], "folders")
 
 
+def test_azure(tool):
+    """All pods that use a container of Azure get its Secret, or ask for the workload identity"""
+    values = {"storage": {"type": "az", "az": {"uri": "az://team.blob.core.windows.net/snapshots/prod"}},
+              "operator": {"enabled": True}, "retention": {"enabled": True, "olderThan": "1h"},
+              "serviceAccount": {"annotations": {"azure.workload.identity/client-id": "id"}}}
+    objects = tool.render(CHARTS["snapshot"], values=values)
+    check_configuration(tool, "snapshot", objects)
+    contains(checked_configuration(tool, objects, "snapshot"), "uri: az://team.blob.core.windows.net/snapshots/prod\n",
+             "azure.workload.identity/use")
+    for template in (objects[("DaemonSet", "snapshot-agent")]["spec"]["template"],
+                     objects[("CronJob", "snapshot-retention")]["spec"]["jobTemplate"]["spec"]["template"]):
+        equal(template["metadata"]["labels"]["azure.workload.identity/use"], "true")
+    objects = tool.render(CHARTS["snapshot"], "storage.type=az", "storage.az.uri=az://snapshots",
+                          "storage.az.credentialsSecretRef=creds")
+    container, pod = agent_and_pod(objects)
+    equal(mounted_at(container, pod, variables(container)["STASIS_STORE_VARIABLES"])["secret"]["secretName"], "creds")
+    equal("azure.workload" in json.dumps(list(objects.values())), False, "the label without an identity")
+
+
 def test_values_of_chrek(tool):
     """The guide's values for the operator configure the agent, too"""
     for kind, url, variable in (("s3", "s3://minio.example.com/my-bucket/checkpoints", "STASIS_STORE_VARIABLES"),
@@ -168,6 +187,7 @@ def test_contradictions(tool):
             (BUCKET, "storage.s3.forcePathStyle=false,storage.s3.addressingMode=path", "forcePathStyle contradicts"),
             (BUCKET, "storage.s3.credentialsSecretRef=a,storage.s3.auth.credentialsSecretRef.name=b", "both name"),
             (BUCKET, "storage.s3.auth.mode=secret", "secret needs"),
+            (BUCKET, "storage.type=az,storage.az.uri=az://box,storage.s3.credentialsSecretRef=a", "takes its Secret"),
             (BUCKET, "storage.accessMode=podMount", "pods can't mount"),
             (BUCKET, "operator.checkpoint.storage.type=pvc", "checkpoint.storage.type is pvc"),
             (BUCKET, "operator.checkpoint.storage.s3.uri=s3://other", "differs from the operator's"),

@@ -5,8 +5,8 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 #include "fuzz.h"
+#include "programs/transfer/bucket/url.h"
 #include "programs/transfer/s3/profiles.h"
-#include "programs/transfer/s3/url.h"
 
 static void read_as_url(const char *text)
 {

@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as an answer of S3, or of a service that gives credentials. */
+/* Any bytes as an answer of S3 or Azure, or of a service that gives credentials. */
 #include <string.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 #include "fuzz.h"
-#include "programs/transfer/s3/listing.h"
-#include "programs/transfer/s3/refusal.h"
+#include "programs/transfer/bucket/listing.h"
+#include "programs/transfer/bucket/refusal.h"
+#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/s3/sources.h"
-#include "programs/transfer/s3/values.h"
 
-static void read_as_listing(struct xml document)
+static void read_as_listing(const struct listing_format *format, struct xml document)
 {
     CLEANUP(buffer_done) struct buffer lines = BUFFER_INIT(1 << 20);
     CLEANUP(free_ptr) char *token = NULL;
     size_t spaces = 0, ends = 0;
 
-    if (listing_parse_page(document, "a b/_tags/", &lines, &token, NULL) < 0)
+    if (listing_parse_page(format, document, "a b/_tags/", &lines, &token, NULL) < 0)
         return;
     for (size_t i = 0; i < lines.length; i++) {
         must(lines.data[i] != '/' && lines.data[i] != 0);
@@ -48,7 +48,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t first, total;
     int64_t date;
 
-    read_as_listing(document);
+    read_as_listing(&s3_listing, document);
+    read_as_listing(&azure_listing, document);
     read_as_refusal(document);
     if (search_parse_keys(text, 0, &keys, NULL) > 0)
         must(*keys.key_id && *keys.secret && keys.lifetime >= 0);

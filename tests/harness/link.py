@@ -64,8 +64,8 @@ class Closed(Exception):
 
 @dataclasses.dataclass
 class Request:
-    """`kind` is object, tag, list, upload (a registry's POST) or other. `up` and `down` count the bytes of
-    bodies so far. `status` is 0 until the answer begins."""
+    """`kind` is object, presence (one byte of an object), tag, list, upload (a registry's POST) or other. `up` and
+    `down` count the bytes of bodies so far. `status` is 0 until the answer begins."""
     method: str
     target: str
     headers: dict
@@ -78,10 +78,11 @@ class Request:
 
 
 def describe(method, target, headers):
-    if "list-type=" in target or "/tags/list" in target:
+    if "list-type=" in target or "comp=list" in target or "/tags/list" in target:
         return Request(method, target, headers, "list")
     if found := re.search(r"(?:/_objects/|/blobs/sha256:|digest=sha256(?::|%3[Aa]))(\w+)", target):
-        return Request(method, target, headers, "object", found[1])
+        one_byte = re.fullmatch(r"bytes=(\d+)-\1", headers.get("range", ""))
+        return Request(method, target, headers, "presence" if one_byte else "object", found[1])
     if "/_tags/" in target or "/manifests/" in target:
         return Request(method, target, headers, "tag")
     return Request(method, target, headers, "upload" if "/blobs/uploads" in target else "other")

@@ -38,9 +38,11 @@ ACCESS_KEY, SECRET_KEY = "stasis-tests", "s3-secret-4be1d09a"
 USER, PASSWORD = "stasis", "registry-secret-7c1f0e"
 PASSWORD_HASH = "$2b$04$abcdefghijklmnopqrstuu5NpS2bGhNI0ySpaX790Rt/qBLWaxaum"  # bcrypt
 BASIC = base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
-SECRETS = (SECRET_KEY, PASSWORD, BASIC)  # what must never show
+AZURE_ACCOUNT, AZURE_KEY = "stasistests", base64.b64encode(b"azure-secret-91d2c7").decode()
+SECRETS = (SECRET_KEY, PASSWORD, BASIC, AZURE_KEY)  # what must never show
 TIME = "%Y%m%dT%H%M%SZ"
 MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"
+INDEX_TYPE = "application/vnd.oci.image.index.v1+json"
 
 # Opened at the import, before a fixture leaves it.
 MACHINE_NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
@@ -435,13 +437,14 @@ class RegistryStore(Store):
 
 class Registry(Server):
     """With `htpasswd` it wants USER and PASSWORD. With `proxy_of`, a Registry or a Link, it is a pull-through
-    cache of that one."""
+    cache of that one. With `remembers_blobs` it has the cache of its image's configuration."""
     name = "docker-registry"
     Store = RegistryStore
 
-    def __init__(self, htpasswd=False, deletion=True, proxy_of=None, **options):
+    def __init__(self, htpasswd=False, deletion=True, proxy_of=None, remembers_blobs=False, **options):
         super().__init__(**options)
         self.htpasswd, self.deletion, self.proxy_of = htpasswd, deletion, proxy_of
+        self.remembers_blobs = remembers_blobs
 
     def credentials(self):
         if not self.htpasswd:
@@ -464,6 +467,8 @@ class Registry(Server):
         settings = {"version": "0.1", "log": {"level": "warn"}, "http": {"addr": self.host, "secret": "uploads"},
                     "storage": {"filesystem": {"rootdirectory": str(self.folder / "data")},
                                 "delete": {"enabled": self.deletion}}}
+        if self.remembers_blobs:
+            settings["storage"]["cache"] = {"blobdescriptor": "inmemory"}
         if self.tls:
             settings["http"]["tls"] = {"certificate": str(self.certificate), "key": str(self.key)}
         if self.htpasswd:
@@ -480,8 +485,8 @@ class Registry(Server):
 
     def request(self, method, path, body=b"", headers=None):
         """Returns the status and the body."""
-        return self.send(method, path, body,
-                         {"Authorization": f"Basic {BASIC}", "Accept": MANIFEST_TYPE, **(headers or {})})
+        usual = {"Authorization": f"Basic {BASIC}", "Accept": f"{MANIFEST_TYPE}, {INDEX_TYPE}"}
+        return self.send(method, path, body, usual | (headers or {}))
 
     def is_ready(self):
         return self.request("GET", "/v2/")[0] == 200

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from machine import Machine
 
-from harness import check, program, stores
+from harness import check, cloud_servers, program, stores
 from harness.link import Link
 
 
@@ -30,6 +30,18 @@ def seaweedfs():
 @pytest.fixture(scope="module")
 def registry():
     with stores.Registry() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def azurite():
+    with cloud_servers.Azurite() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def ceph():
+    with cloud_servers.Ceph() as server:
         yield server
 
 

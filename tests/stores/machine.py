@@ -39,7 +39,7 @@ def expect_no_secret(text, where):
 
 def find_transfer(command):
     """The stasis-transfer of a command that has sent a request."""
-    found = [pid for pid in tree(command.pid) if "stasis-transfer" in arguments_of(pid).partition("\0")[0]]
+    found = [pid for pid in tree(command.pid) if re.match("[^\0]*stasis-transfer\0(?!--monitor)", arguments_of(pid))]
     equal(len(found), 1, "the number of stasis-transfer")
     return found[0]
 

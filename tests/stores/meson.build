@@ -1,11 +1,15 @@
-# Real S3 servers and a registry, which tools/fetch-test-runtimes gets.
+# Real servers, which tools/fetch-test-runtimes gets.
 suite_programs += [
   executable('store-conformance', 'conformance.c', '../lib/store-conformance.c',
     include_directories: include_directories('../lib'), dependencies: [snapshot_fixture, threads]),
+  executable('many-layers', 'many-layers.c', dependencies: snapshot_fixture),
+  shared_module('open-on-connect', 'open-on-connect.c', name_prefix: '', override_options: ['b_sanitize=none']),
   executable('read-named', 'read-named.c', dependencies: snapshot_fixture),
 ]
 
 suites += {
+  'stores/test-azure': {'long': true, 'also': 'sanitized'},
+  'stores/test-clouds': {'long': true, 'also': 'sanitized'},
   'stores/test-conformance': {'long': true, 'slow': true},
   'stores/test-copy': {'long': true, 'also': 'sanitized'},
   'stores/test-doctor': {},
@@ -14,6 +18,7 @@ suites += {
   'stores/test-folder': {'long': true},
   'stores/test-keys': {'also': 'sanitized'},
   'stores/test-link': {},
+  'stores/test-lost-packs': {'long': true, 'also': 'sanitized'},
   'stores/test-outage': {'long': true},
   'stores/test-registry': {'also': 'sanitized'},
   'stores/test-registry-logins': {'also': 'sanitized'},
@@ -22,6 +27,7 @@ suites += {
   'stores/test-rotation': {'long': true, 'also': 'sanitized'},
   'stores/test-s3': {'long': true, 'also': 'core'},
   'stores/test-s3-credentials': {'also': 'core'},
+  'stores/test-settings': {'also': 'sanitized'},
   'stores/test-sharing': {'long': true, 'also': 'sanitized'},
   'stores/test-tls': {},
   'stores/test-upload': {'long': true},

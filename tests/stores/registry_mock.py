@@ -14,6 +14,7 @@ import re
 import secrets
 import ssl
 import threading
+import time
 import urllib.parse
 
 
@@ -54,7 +55,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         request = Request(self.command, url.path, urllib.parse.parse_qs(url.query), self.headers, body)
         status, headers, data = self.server.answer(request)
-        headers = {"Content-Length": len(data), "Date": self.date_time_string(), **headers}
+        headers = {"Content-Length": len(data), "Date": self.date_time_string(time.time() + self.server.clock_offset),
+                   **headers}
         self.send_response_only(status)
         for name, value in headers.items():
             self.send_header(name, str(value))
@@ -83,7 +85,7 @@ class MockRegistry(http.server.ThreadingHTTPServer):
         self.origin = f"{'https' if tls else 'http'}://{self.host}"
         self.url = f"oci://{self.host}/team/app"
         self.blobs, self.tags = (like.blobs, like.tags) if like else ({}, {})
-        self.rules, self.requests, self.ranges = [], [], True
+        self.rules, self.requests, self.ranges, self.clock_offset = [], [], True, 0
         self.lock = threading.Lock()
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 

@@ -191,7 +191,9 @@ class S3(Mock):
             expected = signature_of_awscrt(request, secret, token, date)
         else:
             expected = None
-        if signed["signature"] != expected or not {"host", *extensions} <= set(signed["names"].split(";")):
+        # Ceph demands the content type, too.
+        needed = {"host", *extensions, *{"content-type", "content-md5"} & set(request.headers)}
+        if signed["signature"] != expected or not needed <= set(signed["names"].split(";")):
             return refusal(403, "SignatureDoesNotMatch")
         if request.headers[f"{family}content-sha256"] != hashlib.sha256(request.body).hexdigest():
             return refusal(400, "XAmzContentSHA256Mismatch")

@@ -5,6 +5,7 @@ import os
 import subprocess
 
 import pytest
+from cloud_registries import Ecr, Quay
 
 from harness import check, contains, expect, program, stores
 from harness.link import Link
@@ -24,6 +25,19 @@ def test_directly(store):
 
 def test_directly_in_a_folder(folder):
     run_conformance(stores.FolderStore(folder))
+
+
+@pytest.mark.parametrize("name", ["azurite", "ceph"])
+@pytest.mark.long
+def test_with_the_servers_of_others(request, name):
+    run_conformance(request.getfixturevalue(name).store())
+
+
+@pytest.mark.parametrize("rules", [Ecr, Quay])
+@pytest.mark.long
+def test_with_the_rules_of_a_cloud(registry, folder, rules):
+    with rules(registry, folder) as front:
+        run_conformance(front.store())
 
 
 def renewable_keys(folder):

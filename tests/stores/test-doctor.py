@@ -58,11 +58,11 @@ def test_s3_works_and_stays_empty(folder, minio):
     equal([store.tags(), store.objects(), os.listdir(folder)], [[], {}, []])
 
 
-def test_registry_keeps_the_same_small_blobs(folder, registry):
+def test_registry_keeps_the_same_blobs(folder, registry):
     store = registry.store()
     for _ in range(2):
         Examination(folder, store).has(WORKS | {"store-leftover": "note", "store-exclusive": "note"})
-        equal([store.tags(), sorted(store.objects().values())], [[], [2, 4 << 20]])
+        equal([store.tags(), sorted(store.objects().values())], [[], [2, 8 << 20]])
 
 
 def test_weaknesses_of_a_server(folder, minio):

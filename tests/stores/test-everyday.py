@@ -106,7 +106,7 @@ def test_readers_write_nothing(machine, server, link):
     for command in (["list"], ["inspect", "w"], ["verify", "w"]):
         machine.call(*command)
     machine.expect_restored()
-    equal({request.method for request in link.seen()} - {"HEAD"}, {"GET"})
+    equal({request.method for request in link.seen()}, {"GET"})
 
 
 @pytest.mark.parametrize("name", list(stores.SERVERS))

@@ -62,7 +62,7 @@ def test_round_trips_of_tags(mock):
     with Client(mock.url) as client:
         client.put_tag("a", document())
         client.put_tag("b", document())
-    equal([request.method for request in mock.requests], ["GET", "HEAD", "POST", "PUT", "PUT", "PUT"])
+    equal([request.method for request in mock.requests], ["GET", "GET", "POST", "PUT", "PUT", "PUT"])
     equal(mock.requests[-1].headers["Content-Type"], stores.MANIFEST_TYPE)
     equal(mock.blobs[digest_of(EMPTY)], EMPTY)
 
@@ -181,6 +181,8 @@ def test_mirror_serves_only_blobs(mock, other):
         client.put_tag("a", document(DATA))
         client.get_tag("a")
         client.head(DATA)
+        equal(other.requests, [])
+        mock.requests.clear()
         client.read(DATA, PIECE)
         equal(mock.blob_gets(), [])
         equal({(request.is_blob_get, request.query["ns"][0]) for request in other.requests}, {(True, mock.host)})

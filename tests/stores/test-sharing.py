@@ -81,7 +81,8 @@ def test_a_shared_pack_goes_while_the_writer_waits_for_a_sweep(machine, make, mi
         writer = pool.submit(make, store, "w", SHORTER)
         machine.finish(sweep)
         writer.result()
-        expect(removed.is_set() and pack in {request.digest for request in link.seen("HEAD")}, "a shared pack to go")
+        expect(removed.is_set() and pack in {request.digest for request in link.seen(kind="presence")},
+               "a shared pack to go")
         expect(is_sound(machine, "w"), "a sound snapshot")
 
 

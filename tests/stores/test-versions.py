@@ -55,7 +55,7 @@ def test_reading_takes_few_requests_and_writes_nothing(machine, make, server, li
           [layer["digest"] for layer in store.document("w.v1")["layers"][2:]])
     equal(machine.snapshots(), {"w@1": "complete"})
     equal(machine.call("gc")["items"], [])
-    equal({request.method for request in link.seen()}, {"GET", "HEAD"})
+    equal({request.method for request in link.seen()}, {"GET"})
     contains(run(machine.program, "--store", store.url, "inspect", "w", env=os.environ | store.environment).stdout,
              "in format 3: 3.0 MiB in 2 packs")
 

@@ -4,7 +4,7 @@
      section of its type. ChReK's guide names an object store only in the operator's values. The
      values of an older release may lack keys. */ -}}
 {{- define "stasis.storage" -}}
-{{- $storage := dict "s3" dict "oci" dict "proxy" dict "env" list "mirrors" list "scratch" (dict "hostPath" "/var/lib/stasis-agent/scratch") "cache" (dict "enabled" true "hostPath" "/var/lib/stasis-agent/cache") -}}
+{{- $storage := dict "s3" dict "az" dict "oci" dict "proxy" dict "env" list "mirrors" list "scratch" (dict "hostPath" "/var/lib/stasis-agent/scratch") "cache" (dict "enabled" true "hostPath" "/var/lib/stasis-agent/cache") -}}
 {{- $storage = mergeOverwrite $storage (deepCopy .Values.storage) -}}
 {{- $operator := dig "checkpoint" "storage" dict (include "stasis.operator-values" . | fromYaml) -}}
 {{- with $operator.type -}}
@@ -89,7 +89,7 @@ true
 {{- $storage := include "stasis.storage" . | fromYaml -}}
 {{- $type := $storage.type -}}
 {{- if and $storage.keysSecretRef (eq $type "pvc") -}}
-{{- fail "storage.keysSecretRef needs a bucket or a registry, because snapshots in a volume can't be signed or encrypted; set storage.type to s3 or oci" -}}
+{{- fail "storage.keysSecretRef needs a bucket or a registry, because snapshots in a volume can't be signed or encrypted; set storage.type to s3, az or oci" -}}
 {{- end -}}
 {{- range $storage.env -}}
 {{- if has .name (list "STASIS_KEYS" "STASIS_KEYS_NAMESPACE") -}}
@@ -102,6 +102,12 @@ true
 {{- end -}}
 {{- if and (eq $type "s3") (not (regexMatch "^s3:///?[^/ ]+(/[^ ]*)?$" $storage.url)) -}}
 {{- fail "storage.type s3 needs storage.s3.uri, as s3://BUCKET/PREFIX, or storage.s3.bucket" -}}
+{{- end -}}
+{{- if and (eq $type "az") (not (regexMatch "^az://[a-z0-9]+\\.blob\\.[^/ ]+/[-a-z0-9]{3,63}(/[^ ?]*)?$|^az://[-a-z0-9]{3,63}(/[^ ?]*)?$" $storage.url)) -}}
+{{- fail "storage.type az needs storage.az.uri, as az://ACCOUNT.blob.core.windows.net/CONTAINER/PREFIX or az://CONTAINER/PREFIX, without a SAS" -}}
+{{- end -}}
+{{- if and (eq $type "az") $storage.s3.credentialsSecretRef (not $storage.own.credentialsSecretRef) -}}
+{{- fail "storage.type az takes its Secret from storage.az.credentialsSecretRef, not from storage.s3.credentialsSecretRef" -}}
 {{- end -}}
 {{- if and (eq $type "oci") (not (regexMatch "^oci://[^/ ]+(/[a-z0-9]+((\\.|_|__|-+)[a-z0-9]+)*)+$" $storage.url)) -}}
 {{- fail "storage.type oci needs storage.oci.uri, as oci://REGISTRY/REPOSITORY in lower case and without a tag" -}}
@@ -121,6 +127,14 @@ true
 {{- end -}}
 {{- end -}}
 
+{{- /* The labels of a pod that uses the object store, in YAML. Azure gives the identity of a service
+     account only to pods that ask for it. */ -}}
+{{- define "stasis.store-labels" -}}
+{{- if hasKey (default dict .Values.serviceAccount.annotations) "azure.workload.identity/client-id" -}}
+azure.workload.identity/use: "true"
+{{- end -}}
+{{- end -}}
+
 {{- /* What a container needs to use the object store, in YAML: `env`, `volumeMounts`, and the
      `volumes` of its pod. Secrets are mounted as folders: the kubelet renews those, and only the
      process that talks to the store reads them. Takes a list of the root and the folder of the
@@ -136,7 +150,7 @@ true
 {{- $sources := dict -}}
 {{- with $own.credentialsSecretRef -}}
 {{- $_ := set $sources "credentials" (dict "secret" (dict "secretName" . "defaultMode" 288)) -}}
-{{- $_ := set $variables (ternary "STASIS_STORE_VARIABLES" "DOCKER_CONFIG" (eq $storage.type "s3")) "/etc/stasis-store/credentials" -}}
+{{- $_ := set $variables (ternary "STASIS_STORE_VARIABLES" "DOCKER_CONFIG" (ne $storage.type "oci")) "/etc/stasis-store/credentials" -}}
 {{- end -}}
 {{- with dig "auth" "credentialsSecretRef" "name" "" $own -}}
 {{- $item := dict "key" (default "credentials" $own.auth.credentialsSecretRef.key) "path" "credentials" -}}

@@ -24,7 +24,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- with .Values.daemonset.podLabels }}
+        {{- with merge dict (default dict .Values.daemonset.podLabels) (include "stasis.store-labels" . | fromYaml) }}
         {{- omit . "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" | toYaml | nindent 8 }}
         {{- end }}
         {{- include "stasis.selector" . | nindent 8 }}

@@ -30,6 +30,9 @@
 {{- /* They run here, where the credentials are, and have the agent's identity in the cloud. */ -}}
 {{- $access := include "stasis.store-access" (list . "none") | fromYaml -}}
 {{- $pod = merge $pod (dict "volumes" $access.volumes "serviceAccountName" (include "stasis.account" .) "automountServiceAccountToken" false) -}}
+{{- with include "stasis.store-labels" . -}}
+{{- $_ := set $pod "labels" (fromYaml .) -}}
+{{- end -}}
 {{- $cleanup = dict "cleanupNamespace" .Release.Namespace -}}
 {{- $container = set (omit $access "volumes") "env" (concat $access.env $container.env) -}}
 {{- $_ := set $checkpoint "storage" (dict "type" $storage.type $storage.type (dict "uri" $storage.url)) -}}

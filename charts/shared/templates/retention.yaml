@@ -91,6 +91,9 @@ spec:
         metadata:
           labels:
             {{- include "stasis.retention-selector" . | nindent 12 }}
+            {{- with include "stasis.store-labels" . }}
+            {{ . }}
+            {{- end }}
             # The sidecar of a service mesh would run on, and the Job would never be complete.
             sidecar.istio.io/inject: "false"
           annotations:

@@ -11,6 +11,7 @@
 #include "base/basic/text.h"
 
 #define S3_SCHEME "s3://"
+#define AZURE_SCHEME "az://"
 #define OCI_SCHEME "oci://"
 #define LOWER_AND_DIGITS "abcdefghijklmnopqrstuvwxyz0123456789"
 #define NAME_CHARACTERS LOWER_AND_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-"
@@ -134,7 +135,7 @@ static bool has_bucket_in_host(const char *host)
            (strstr(host, ".s3.") || strstr(host, ".s3-"));
 }
 
-/* The next two return what is wrong with the URL, or NULL. */
+/* The next functions return what is wrong with the URL, or NULL. */
 static const char *parse_s3(const char *rest, struct location *location)
 {
     bool has_endpoint = is_set("AWS_ENDPOINT_URL_S3") || is_set("AWS_ENDPOINT_URL");
@@ -167,6 +168,40 @@ static const char *parse_s3(const char *rest, struct location *location)
     location->url =
         text_format(S3_SCHEME "%s%s%s%s%s", location->host ? location->host : "", before_bucket,
                     location->bucket, *location->path ? "/" : "", location->path);
+    return NULL;
+}
+
+static bool is_valid_container(const char *name)
+{
+    const size_t length = strlen(name);
+
+    return length >= 3 && length <= 63 && !name[strspn(name, LOWER_AND_DIGITS "-")] &&
+           *name != '-' && name[length - 1] != '-' && !strstr(name, "--");
+}
+
+/* A container has no dot in its name, so a first part with one is the host of an account. */
+static const char *parse_azure(const char *rest, struct location *location)
+{
+    location->bucket = take_component(&rest);
+    if (strpbrk(location->bucket, ".:")) {
+        location->host = location->bucket;
+        location->bucket = take_component(&rest);
+        make_lower_case(location->host);
+        if (!is_valid_host(location->host) || !strstr(location->host, ".blob."))
+            return "the host must be such as ACCOUNT.blob.core.windows.net. "
+                   "AZURE_STORAGE_SERVICE_ENDPOINT names another server";
+    }
+    if (!*location->bucket)
+        return "it has no container. Write az://CONTAINER/PREFIX";
+    if (!is_valid_container(location->bucket))
+        return "the name of a container has 3 to 63 lower-case letters and digits, with single "
+               "'-' between them";
+    location->path = join_components(rest);
+    if (!location->path)
+        return "the prefix must not contain '.' or '..' between slashes";
+    location->url = text_format(AZURE_SCHEME "%s%s%s%s%s", location->host ? location->host : "",
+                                location->host ? "/" : "", location->bucket,
+                                *location->path ? "/" : "", location->path);
     return NULL;
 }
 
@@ -245,16 +280,23 @@ int location_parse(const char *url, struct location *ret_location, struct error 
 
     if (strncasecmp(url, S3_SCHEME, strlen(S3_SCHEME)) == 0)
         location.kind = LOCATION_S3;
+    else if (strncasecmp(url, AZURE_SCHEME, strlen(AZURE_SCHEME)) == 0)
+        location.kind = LOCATION_AZURE;
     else if (strncasecmp(url, OCI_SCHEME, strlen(OCI_SCHEME)) == 0)
         location.kind = LOCATION_OCI;
     else if (strncasecmp(url, FOLDER_SCHEME, strlen(FOLDER_SCHEME)) == 0)
         location.kind = LOCATION_FOLDER;
     else
         return error_set(error, "store-scheme", EPROTONOSUPPORT,
-                         "The URL '%s' does not begin with " S3_SCHEME ", " OCI_SCHEME
-                         " or " FOLDER_SCHEME,
+                         "The URL '%s' does not begin with " S3_SCHEME ", " AZURE_SCHEME
+                         ", " OCI_SCHEME " or " FOLDER_SCHEME,
                          shown);
     rest = strstr(url, "://") + strlen("://");
+    /* Its query would be a SAS, so the URL is not shown. */
+    if (location.kind == LOCATION_AZURE && strchr(rest, '?'))
+        return error_set(
+            error, "store-url", EINVAL,
+            "The URL of a store has no query. A SAS belongs into AZURE_STORAGE_SAS_TOKEN");
     if (location.kind != LOCATION_FOLDER && has_user(rest))
         problem = "it must not contain a user or a password. docs/stores.md says where "
                   "credentials belong";
@@ -262,6 +304,8 @@ int location_parse(const char *url, struct location *ret_location, struct error 
         problem = "it has a control character, or is not UTF-8";
     else if (location.kind == LOCATION_S3)
         problem = parse_s3(rest, &location);
+    else if (location.kind == LOCATION_AZURE)
+        problem = parse_azure(rest, &location);
     else if (location.kind == LOCATION_OCI)
         problem = parse_oci(rest, &location);
     else

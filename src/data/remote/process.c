@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <time.h>
 
 #include "base/basic/bundle.h"
@@ -68,8 +69,8 @@ int transfer_explain_loss(const struct transfer *transfer, int number, struct er
 }
 
 struct launch {
-    char *path, *url;
-    int socket;
+    char *path, *argument;
+    int socket, monitor; /* the latter may be -1 */
 };
 
 /* A container that restores itself may have no loader that fits, so Stasis brings its own. */
@@ -79,7 +80,7 @@ static int execute_with_loader(const struct launch *launch)
     char *libraries = getenv("STASIS_LIBRARIES");
     bool bundled = libraries && *libraries;
     CLEANUP(free_ptr) char *loader = bundled ? text_format("%s/loader", libraries) : NULL;
-    char *const arguments[] = {loader, option, libraries, launch->path, launch->url, NULL};
+    char *const arguments[] = {loader, option, libraries, launch->path, launch->argument, NULL};
 
     if (bundle_directory())
         return bundle_execute(bundle_directory(), launch->path, arguments + 3);
@@ -91,16 +92,17 @@ static int execute_transfer(void *context)
 {
     const struct launch *launch = context;
     /* The copies have numbers above those that are replaced below. */
-    int socket = fd_duplicate(launch->socket, CONTROL_FD + 1);
-    int null = fd_duplicate(open("/dev/null", O_RDWR | O_CLOEXEC), CONTROL_FD + 1);
+    int socket = fd_duplicate(launch->socket, MONITOR_FD + 1);
+    int null = fd_duplicate(open("/dev/null", O_RDWR | O_CLOEXEC), MONITOR_FD + 1);
+    int monitor = launch->monitor < 0 ? null : fd_duplicate(launch->monitor, MONITOR_FD + 1);
     int r;
 
     if (socket < 0 || null < 0 || dup2(null, STDIN_FILENO) < 0 || dup2(null, STDOUT_FILENO) < 0 ||
         (fcntl(STDERR_FILENO, F_GETFD) != 0 && dup2(null, STDERR_FILENO) < 0) ||
-        dup2(socket, CONTROL_FD) < 0) {
+        dup2(socket, CONTROL_FD) < 0 || dup2(monitor, MONITOR_FD) < 0) {
         r = -errno;
     } else {
-        fd_close_others(CONTROL_FD + 1, NULL, 0);
+        fd_close_others(MONITOR_FD + 1, NULL, 0);
         /* It needs no keys, and neither do the credential helpers that it starts. */
         (void)unsetenv("STASIS_KEYS");
         (void)unsetenv("STASIS_KEYS_NAMESPACE");
@@ -127,7 +129,14 @@ static int greet_child(struct transfer *transfer, const struct transfer_options 
     greeting.options.rate = options ? options->rate : 0;
     greeting.options.connections = options ? options->connections : 0;
     greeting.options.outage_seconds = options ? options->outage_seconds : 0;
+    greeting.options.has_keys = options && options->has_keys;
     return ipc_send(transfer->control, &greeting, sizeof greeting, &fd, 1);
+}
+
+static int start_child(struct launch launch, pid_t *ret_pid)
+{
+    *ret_pid = child_start(CHILD_DIES_WITH_PARENT | CHILD_OWN_SESSION, execute_transfer, &launch);
+    return *ret_pid < 0 ? *ret_pid : 0;
 }
 
 int transfer_start(const struct location *location, const struct transfer_options *options,
@@ -135,22 +144,27 @@ int transfer_start(const struct location *location, const struct transfer_option
 {
     CLEANUP(free_transfer) struct transfer *transfer = allocate(sizeof *transfer);
     CLEANUP(free_ptr) char *path = NULL;
-    CLEANUP(close_fd) int far = -1;
+    CLEANUP(close_fd) int far = -1, asking = -1, answering = -1;
+    static char monitor_argument[] = MONITOR_ARGUMENT;
     int r;
 
-    *transfer = (struct transfer){
-        .url = text_copy(location->url), .owner = getpid(), .child = -1, .control = -1};
+    *transfer = (struct transfer){.url = text_copy(location->url),
+                                  .owner = getpid(),
+                                  .child = -1,
+                                  .monitor = -1,
+                                  .control = -1};
     /* Not -ENOENT, which would mean that something is missing in the store. */
     if (installation_find(PART_TRANSFER, &path, error) < 0)
         return -ENOPKG;
     r = ipc_pair(&transfer->control, &far);
     if (r == 0)
         r = greet_child(transfer, options);
-    if (r == 0) {
-        transfer->child = child_start(CHILD_DIES_WITH_PARENT | CHILD_OWN_SESSION, execute_transfer,
-                                      &(struct launch){path, transfer->url, far});
-        r = transfer->child < 0 ? transfer->child : 0;
-    }
+    if (r == 0 && location->kind != LOCATION_FOLDER)
+        r = ipc_pair(&asking, &answering);
+    if (r == 0)
+        r = start_child((struct launch){path, transfer->url, far, asking}, &transfer->child);
+    if (r == 0 && answering >= 0)
+        r = start_child((struct launch){path, monitor_argument, answering, -1}, &transfer->monitor);
     if (r < 0)
         return error_set(error, "system", r, "Can't start %s", path);
     *ret_transfer = STEAL_PTR(transfer);
@@ -161,8 +175,12 @@ void transfer_free(struct transfer *transfer)
 {
     if (!transfer)
         return;
-    if (transfer->owner == getpid())
+    if (transfer->owner == getpid()) {
+        /* The child has another user. If we may not kill it, it ends with its socket. */
+        (void)shutdown(transfer->control, SHUT_RDWR);
         child_kill(&transfer->child);
+        child_kill(&transfer->monitor);
+    }
     close_fd(&transfer->control);
     if (transfer->totals)
         (void)munmap(transfer->totals, sizeof *transfer->totals);

@@ -10,7 +10,7 @@
 
 struct transfer {
     char *url;
-    pid_t owner, child;
+    pid_t owner, child, monitor;
     int control;
     struct shared_totals *totals;
     unsigned grace_seconds;

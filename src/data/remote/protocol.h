@@ -19,9 +19,13 @@
 #include "base/basic/error-packet.h"
 #include "data/remote/transfer.h"
 
+/* Instead of the URL, for the second child. Its CONTROL_FD leads to MONITOR_FD of the first. */
+#define MONITOR_ARGUMENT "--monitor"
+
 enum {
-    PROTOCOL_VERSION = 1,
+    PROTOCOL_VERSION = 2,
     CONTROL_FD = 3, /* in the child */
+    MONITOR_FD = 4,
 
     SLOT_BYTES = 128 << 10,
     /* Each connection fills a slot of its own. Pages exist only for those that were ever used. */

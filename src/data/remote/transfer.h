@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests to an object store. A child process, stasis-transfer, has the credentials and talks to
- * the network. It repeats what fails, and limits time, rate and connections. Nothing that it
- * returns is trusted.
+ * Requests to an object store. A child process, stasis-transfer, talks to the network; a second
+ * one reads the credentials for it. It repeats what fails, and limits time, rate and connections.
+ * Nothing that it returns is trusted.
  *
- * S3, registries and folders look alike here. An *object* never changes, and is named by its
+ * Buckets, registries and folders look alike here. An *object* never changes, and is named by its
  * SHA-256. A *tag* names a small document (data/format/artifact.h), and can be replaced. It has the
  * characters [A-Za-z0-9._-], and does not begin with '.' or '-'.
  *
@@ -34,6 +34,8 @@ struct transfer_options {
      * gets so many seconds, at most $STASIS_STORE_TIMEOUT, and any store is asked often while it is
      * away. 0: its address may be wrong, so it gets only a moment. */
     unsigned outage_seconds;
+
+    bool has_keys; /* so the child warns if it stays able to read them */
 };
 
 /* Totals since transfer_start(), in memory that the children of the process share. */
@@ -66,7 +68,7 @@ int transfer_fd(const struct transfer *transfer);
 enum transfer_verb {
     TRANSFER_OBJECT_GET,
     TRANSFER_OBJECT_PUT,
-    TRANSFER_OBJECT_HEAD, /* succeeds if it exists, with this length */
+    TRANSFER_OBJECT_HEAD, /* succeeds if it can be read, and has this length */
     TRANSFER_OBJECT_DELETE,
     TRANSFER_OBJECT_LIST,
     TRANSFER_TAG_GET,

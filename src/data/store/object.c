@@ -312,6 +312,7 @@ int object_store_open(const char *url, const struct store_options *options,
         if (location.kind != LOCATION_FOLDER || options->cache.directory)
             store->store.cache = cache_open(&options->cache, location.url);
         r = object_keys_open(store, options, error);
+        store->options.has_keys = store->keys.folder != NULL;
     }
     if (r < 0) {
         store_free(&store->store);

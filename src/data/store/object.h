@@ -42,7 +42,7 @@ struct tag {
     bool exists;
     char *problem; /* NULL, unless its document is invalid */
     struct sha256 digest;
-    struct artifact artifact; /* KIND_FOREIGN if it is missing or invalid */
+    struct artifact artifact;    /* KIND_FOREIGN if it is missing or invalid */
     struct artifact_token parts; /* empty, unless the tag has an index (object-parts.h) */
 };
 

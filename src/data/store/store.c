@@ -68,14 +68,16 @@ static bool has_scheme(const char *url, const char *scheme)
     return scheme_length(url) == strlen(scheme) && strncasecmp(url, scheme, strlen(scheme)) == 0;
 }
 
-/* Whether the first part of a path is a scheme or HOST:PORT. A time such as "10:30" is not. */
+/* Whether the first part of a path is a scheme, HOST:PORT, or an account of Azure. A time such as
+ * "10:30" is not. */
 static bool looks_like_url(const char *first)
 {
     const char *colon = strrchr(first, ':');
     size_t digits = colon ? strspn(colon + 1, "0123456789") : 0;
 
     return text_ends_with(first, "s3:") || text_ends_with(first, "oci:") ||
-           text_equal(first, "packs:") || (digits >= 3 && digits <= 5 && colon[1 + digits] == 0);
+           text_equal(first, "az:") || text_equal(first, "packs:") ||
+           strstr(first, ".blob.core.") || (digits >= 3 && digits <= 5 && colon[1 + digits] == 0);
 }
 
 /* Opens a directory. A relative path such as "minio:9000/bucket" or "s3:/bucket" is rather a
@@ -87,9 +89,10 @@ static int open_store_path(const char *path, struct store **ret_store, struct er
 
     first[strcspn(first, "/")] = 0;
     if (strchr(path, '/') && looks_like_url(first) && access(first, F_OK) < 0)
-        return error_set(error, "store-url", EINVAL,
-                         "The location of the store has a colon, but does not begin with s3://, "
-                         "oci:// or packs://. If it is a new directory, begin it with ./");
+        return error_set(
+            error, "store-url", EINVAL,
+            "The location of the store looks like a URL, but does not begin with s3://, "
+            "az://, oci:// or packs://. If it is a new directory, begin it with ./");
     return directory_store_open(path, ret_store, error);
 }
 
@@ -102,16 +105,21 @@ int store_open(const char *url, const struct store_options *options, struct stor
 
     if (!*url)
         return error_set(error, "store-url", EINVAL, "The URL of the store is empty");
+    if (strstr(url, "AccountKey=") || strstr(url, "SharedAccessSignature="))
+        return error_set(error, "store-url", EINVAL,
+                         "A connection string belongs into AZURE_STORAGE_CONNECTION_STRING. The "
+                         "store is then az://CONTAINER/PREFIX");
     if (scheme == 0)
         r = open_store_path(url, &store, error);
     else if (has_scheme(url, FILE_SCHEME))
         r = open_file_url(url, &store, error);
-    else if (has_scheme(url, "s3") || has_scheme(url, "oci") || has_scheme(url, "packs"))
+    else if (has_scheme(url, "s3") || has_scheme(url, "az") || has_scheme(url, "oci") ||
+             has_scheme(url, "packs"))
         r = object_store_open(url, options, &store, error);
     else
         r = error_set(error, "store-scheme", EPROTONOSUPPORT,
-                      "Stores with the scheme '%.*s://' are not supported (in '%s')", (int)scheme,
-                      url, url);
+                      "Stores with the scheme '%.*s://' are not supported (in '%.*s')", (int)scheme,
+                      url, (int)strcspn(url, "?"), url);
     if (r != 0)
         return r;
     if (store->is_directory && options && options->keys && *options->keys)

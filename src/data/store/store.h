@@ -54,9 +54,9 @@ struct store_traffic {
 
 /*
  * Opens the store at `url`. A path or "file:///PATH" (percent-encoded) refers to a directory, which
- * need not exist yet and is not created here. s3://, oci:// and packs:// refer to an object store,
- * which gets no request yet. `options` may be NULL. "store-scheme": the scheme is not supported.
- * "store-url": the URL is malformed. The keys are read here: "keys-folder", "keys-file".
+ * need not exist yet and is not created here. s3://, az://, oci:// and packs:// refer to an object
+ * store, which gets no request yet. `options` may be NULL. "store-scheme": the scheme is not
+ * supported. "store-url": the URL is malformed. The keys are read here: "keys-folder", "keys-file".
  */
 int store_open(const char *url, const struct store_options *options, struct store **ret_store,
                struct error *error);

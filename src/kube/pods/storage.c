@@ -8,12 +8,14 @@
 
 #define NAMESPACES_DIRECTORY ".namespaces"
 
-const char *const storage_type_names[] = {"pvc", "s3", "oci", NULL};
+const char *const storage_type_names[] = {"pvc", "s3", "oci", "az", NULL};
 
 enum storage_type storage_type_of(const char *store)
 {
     if (strncasecmp(store, "s3://", strlen("s3://")) == 0)
         return STORAGE_S3;
+    if (strncasecmp(store, "az://", strlen("az://")) == 0)
+        return STORAGE_AZURE;
     return strncasecmp(store, "oci://", strlen("oci://")) == 0 ? STORAGE_OCI : STORAGE_PVC;
 }
 

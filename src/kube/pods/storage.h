@@ -3,7 +3,7 @@
 #pragma once
 
 /* The values of storage.type and of DYN_CHECKPOINT_STORAGE_TYPE. */
-enum storage_type { STORAGE_PVC, STORAGE_S3, STORAGE_OCI };
+enum storage_type { STORAGE_PVC, STORAGE_S3, STORAGE_OCI, STORAGE_AZURE };
 
 /* By `enum storage_type`; ends with NULL. */
 extern const char *const storage_type_names[];

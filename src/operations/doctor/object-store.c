@@ -95,7 +95,8 @@ static void examine_requests(struct probe *probe, const char *name)
 int object_store_examine(struct store *store, bool thorough, struct findings *findings,
                          struct object_store_speed *ret_speed, struct error *error)
 {
-    CLEANUP(probe_done) struct probe probe = {.findings = findings, .thorough = thorough};
+    CLEANUP(probe_done)
+    struct probe probe = {.store = store, .findings = findings, .thorough = thorough};
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     const struct cache *cache = store_cache(store);
 

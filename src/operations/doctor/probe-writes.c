@@ -7,9 +7,11 @@
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "data/format/chunks.h"
+#include "data/store/object.h"
 #include "operations/doctor/probe.h"
 
-enum { WRITERS = 4, CLEANUP_SECONDS = 20, REGISTRY_SAMPLE_BYTES = 4 << 20 };
+enum { WRITERS = 4, GRACE_SECONDS = 20 };
 
 static bool is_registry_probe(const struct probe *probe)
 {
@@ -43,7 +45,7 @@ static bool remove_probe_tag(struct probe *probe, const struct probe_tag *tag)
     char *what = text_format("Could not delete the tag %s, which stays", tag->name);
     int r;
 
-    transfer_set_grace(probe->transfer, CLEANUP_SECONDS);
+    transfer_set_grace(probe->transfer, GRACE_SECONDS);
     r = transfer_delete_tag(probe->transfer, tag->name, &error);
     transfer_set_grace(probe->transfer, 0);
     if (r < 0)
@@ -175,10 +177,69 @@ static void fill_sample(const struct probe *probe, uint64_t *numbers, size_t byt
         memcpy(numbers, artifact_token_new().text, sizeof(struct artifact_token));
 }
 
+/* Also waits after an interruption: a late write would outlast the deletion. */
+static int await_request(const struct probe *probe, struct transfer_request request,
+                         struct error *error)
+{
+    CLEANUP(free_transfer_channel) struct transfer_channel *channel = NULL;
+    int r = transfer_channel_new(probe->transfer, &channel, error);
+
+    if (r < 0)
+        return r;
+    transfer_submit(channel, &request);
+    while (!transfer_complete(channel, -1))
+        continue;
+    error_move(error, &request.error);
+    return request.result;
+}
+
+static void remove_probe_object(struct probe *probe, const struct object *object)
+{
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    CLEANUP(free_ptr) char *size = text_bytes(object->bytes), *what = NULL;
+    const struct transfer_request request = {.verb = TRANSFER_OBJECT_DELETE, .object = *object};
+
+    if (is_registry_probe(probe)) {
+        findings_add(probe->findings, "store-leftover", FINDING_NOTE,
+                     "A blob of %s stays until the registry collects its garbage. Further runs "
+                     "write the same one",
+                     size);
+        return;
+    }
+    if (await_request(probe, request, &error) == 0)
+        return;
+    what = text_format("Could not delete the object %s (%s), which stays",
+                       sha256_to_hex(&object->digest).text, size);
+    probe_report(probe, "store-delete", FINDING_WARNING, what, &error);
+}
+
+/* Servers and their proxies limit the size and the time of a request. No real pack is all zeros. */
+static void write_largest_pack(struct probe *probe)
+{
+    static const char zeros[64 << 10];
+    static const struct transfer_segment segment = {.fd = -1, .length = PACK_BYTES_MAXIMUM};
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    CLEANUP(free_sha256) struct sha256_state *state = sha256_begin();
+    struct transfer_request request = {
+        .verb = TRANSFER_OBJECT_PUT, .segments = &segment, .segment_count = 1};
+
+    for (uint64_t done = 0; done < segment.length; done += sizeof zeros)
+        sha256_update(state, zeros, sizeof zeros);
+    request.object = (struct object){sha256_finish(state), segment.length};
+    if (await_request(probe, request, &error) < 0) {
+        probe_report(probe, "store-write", FINDING_FAILURE,
+                     "Could not write an object of 256 MiB, as large snapshots have them", &error);
+        return;
+    }
+    findings_add(probe->findings, "store-write", FINDING_OK,
+                 "Tags and objects can be written, also the largest, of 256 MiB");
+    remove_probe_object(probe, &request.object);
+}
+
 static void write_sample(struct probe *probe)
 {
     CLEANUP(error_done) struct error error = ERROR_INIT;
-    size_t bytes = is_registry_probe(probe) ? REGISTRY_SAMPLE_BYTES : SAMPLE_BYTES;
+    const size_t bytes = SAMPLE_BYTES;
     CLEANUP(free_ptr) uint64_t *data = allocate(bytes);
     uint64_t start;
     int r;
@@ -186,7 +247,7 @@ static void write_sample(struct probe *probe)
     fill_sample(probe, data, bytes);
     start = clock_now_usec();
     /* An upload that is given up could still arrive, after we have tried to delete it. */
-    transfer_set_grace(probe->transfer, 3 * CLEANUP_SECONDS);
+    transfer_set_grace(probe->transfer, 3 * GRACE_SECONDS);
     r = transfer_put_object(probe->transfer, data, bytes, &probe->sample, &error);
     transfer_set_grace(probe->transfer, 0);
     if (r < 0) {
@@ -194,7 +255,22 @@ static void write_sample(struct probe *probe)
         return;
     }
     probe->speed.write = (double)bytes / clock_seconds_since(start);
-    findings_add(probe->findings, "store-write", FINDING_OK, "Tags and objects can be written");
+    if (probe->thorough)
+        write_largest_pack(probe);
+    else
+        findings_add(probe->findings, "store-write", FINDING_OK,
+                     "Tags and objects can be written; --speed also tries the largest, of 256 MiB");
+}
+
+static void examine_listed_write(struct probe *probe, const struct probe_tag *tag)
+{
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    CLEANUP(tag_list_done) struct tag_list found = TAG_LIST_INIT;
+    int r = tags_list_after(as_object_store(probe->store), tag->name, tag->name, &found, &error);
+
+    /* Another check has reported a listing that fails. */
+    if (r == -ESTALE)
+        findings_add(probe->findings, "store-stale", FINDING_FAILURE, "%s", error.message);
 }
 
 bool probe_writes(struct probe *probe, struct error *refusal)
@@ -203,7 +279,7 @@ bool probe_writes(struct probe *probe, struct error *refusal)
     CLEANUP(probe_tag_done) struct probe_tag tag = probe_tag_new(probe);
     int r;
 
-    transfer_set_grace(probe->transfer, CLEANUP_SECONDS);
+    transfer_set_grace(probe->transfer, GRACE_SECONDS);
     r = transfer_put_tag(probe->transfer, tag.name, tag.document, false, &error);
     transfer_set_grace(probe->transfer, 0);
     /* "store-credentials": there are none, and the bucket lets anybody list it. */
@@ -216,6 +292,7 @@ bool probe_writes(struct probe *probe, struct error *refusal)
         probe_report(probe, "store-write", FINDING_FAILURE, "Could not write a tag", &error);
         return false;
     }
+    examine_listed_write(probe, &tag);
     if (remove_probe_tag(probe, &tag)) {
         findings_add(probe->findings, "store-delete", FINDING_OK, "Tags can be deleted");
         examine_exclusive_writes(probe);
@@ -229,28 +306,5 @@ bool probe_writes(struct probe *probe, struct error *refusal)
 
 void probe_remove_sample(struct probe *probe)
 {
-    CLEANUP(error_done) struct error error = ERROR_INIT;
-    CLEANUP(free_transfer_channel) struct transfer_channel *channel = NULL;
-    CLEANUP(free_ptr) char *size = text_bytes(probe->sample.bytes), *what = NULL;
-    struct transfer_request request = {.verb = TRANSFER_OBJECT_DELETE, .object = probe->sample};
-
-    if (is_registry_probe(probe)) {
-        findings_add(probe->findings, "store-leftover", FINDING_NOTE,
-                     "A blob of %s stays until the registry collects its garbage. Further runs "
-                     "write the same one",
-                     size);
-        return;
-    }
-    /* Also after an interruption. */
-    if (transfer_channel_new(probe->transfer, &channel, &error) == 0) {
-        transfer_submit(channel, &request);
-        while (!transfer_complete(channel, -1))
-            continue;
-        error_move(&error, &request.error);
-    }
-    if (!error.code)
-        return;
-    what = text_format("Could not delete the object %s (%s), which stays",
-                       sha256_to_hex(&probe->sample.digest).text, size);
-    probe_report(probe, "store-delete", FINDING_WARNING, what, &error);
+    remove_probe_object(probe, &probe->sample);
 }

@@ -9,6 +9,7 @@
 enum { SAMPLE_BYTES = 8 << 20 };
 
 struct probe {
+    struct store *store;
     struct transfer *transfer;
     struct findings *findings;
     struct location location;

@@ -298,7 +298,7 @@ static int check_volume(const struct agent_settings *settings, const struct stor
 {
     if (text_starts_with(store_name(store), "packs:"))
         return refuse_setting(error, "storage.basePath",
-                              "it must be a directory, or a URL s3://... or oci://...");
+                              "it must be a directory, or a URL s3://..., az://... or oci://...");
     if (settings->keys_directory)
         return refuse_setting(error, "storage.keysDir (or STASIS_KEYS)",
                               "snapshots in a volume can't be signed or encrypted; use a bucket or "

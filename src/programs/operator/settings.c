@@ -48,6 +48,7 @@ static const struct setting_key keys[] = {
     {"checkpoint.storage.pvc.accessMode", SETTING_TEXT, AT(claim_mode), NULL},
     {"checkpoint.storage.s3.uri", SETTING_TEXT, AT(s3_url), NULL},
     {"checkpoint.storage.s3.credentialsSecretRef", SETTING_OTHER, 0, NULL},
+    {"checkpoint.storage.az.uri", SETTING_TEXT, AT(azure_url), NULL},
     {"checkpoint.storage.oci.uri", SETTING_TEXT, AT(oci_url), NULL},
     {"checkpoint.storage.oci.credentialsSecretRef", SETTING_OTHER, 0, NULL},
 };
@@ -60,6 +61,8 @@ static const char *base_of(const struct operator_settings *settings)
 {
     if (settings->storage_type == STORAGE_PVC)
         return settings->base_path ? settings->base_path : STORAGE_DIRECTORY;
+    if (settings->storage_type == STORAGE_AZURE)
+        return settings->azure_url;
     return settings->storage_type == STORAGE_S3 ? settings->s3_url : settings->oci_url;
 }
 
@@ -176,6 +179,7 @@ void operator_settings_done(struct operator_settings *settings)
     free(settings->webhook_host);
     free(settings->webhook_image);
     free(settings->s3_url);
+    free(settings->azure_url);
     free(settings->oci_url);
     free(settings->claim);
     free(settings->base_path);

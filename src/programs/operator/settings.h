@@ -32,7 +32,7 @@ struct operator_settings {
     char *webhook_name, *webhook_host, *webhook_image;
 
     enum storage_type storage_type;
-    char *s3_url, *oci_url; /* that of `storage_type` is set */
+    char *s3_url, *azure_url, *oci_url; /* that of `storage_type` is set */
 
     /* The volume claim with the snapshots and its mount path, if pods mount it themselves
      * (podMount); else NULL. */

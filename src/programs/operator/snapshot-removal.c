@@ -84,12 +84,16 @@ static json_t *removal_pod(const json_t *object, const struct cleanup *cleanup,
 static json_t *removal_job(const char *namespace, const struct cleanup *cleanup, json_t *pod)
 {
     /* The sidecar of a service mesh would run on, and the Job would never be complete. */
-    return json_build("{ss ss s{ss ss} s{si si si s{s{s{ss} s{ss ss}} so}}}", "apiVersion",
-                      "batch/v1", "kind", "Job", "metadata", "name", cleanup->name, "namespace",
-                      namespace, "spec", "backoffLimit", 0, "activeDeadlineSeconds",
-                      cleanup->deadline_sec, "ttlSecondsAfterFinished",
-                      (int)CHECKPOINT_JOB_KEEP_SEC, "template", "metadata", "labels",
-                      "sidecar.istio.io/inject", "false", "annotations", "sidecar.istio.io/inject",
+    json_t *labels = json_build("{ss}", "sidecar.istio.io/inject", "false");
+
+    /* The settings have them beside the members of the pod's spec. */
+    (void)json_object_update(labels, json_object_get(pod, "labels"));
+    (void)json_object_del(pod, "labels");
+    return json_build("{ss ss s{ss ss} s{si si si s{s{so s{ss ss}} so}}}", "apiVersion", "batch/v1",
+                      "kind", "Job", "metadata", "name", cleanup->name, "namespace", namespace,
+                      "spec", "backoffLimit", 0, "activeDeadlineSeconds", cleanup->deadline_sec,
+                      "ttlSecondsAfterFinished", (int)CHECKPOINT_JOB_KEEP_SEC, "template",
+                      "metadata", "labels", labels, "annotations", "sidecar.istio.io/inject",
                       "false", "linkerd.io/inject", "disabled", "spec", pod);
 }
 

@@ -40,8 +40,8 @@ void attempt_saw_date(struct attempt *attempt, int64_t date);
  * renewed credentials, corrected the clock, or learned another address. At most a few times. */
 void attempt_repeat(struct attempt *attempt);
 
-/* Keeps the next attempt from beginning earlier than this (Retry-After). */
-void attempt_delay(struct attempt *attempt, unsigned seconds);
+/* Lets this attempt's error count as one that passes, whatever its code is. */
+void attempt_retry(struct attempt *attempt);
 
 /* To be called about every 100 ms while the attempt waits for the work of another one. It is no
  * straggler meanwhile. `progress`: that work has advanced, which counts as progress of this job.
@@ -60,11 +60,17 @@ struct backend {
      * "store-server" or "store-answer" are repeated after a pause. Other codes are final. */
     int (*perform)(struct backend *backend, struct attempt *attempt, struct error *error);
     void (*free)(struct backend *backend);
+
+    /* It uses the network, and after its creation no file (monitor.h). */
+    bool is_remote;
+    char *authority_file; /* with further certificates, from its own settings; may be NULL */
 };
 
 /* These read their settings from the environment and from files, and send no request. */
 int s3_backend_new(const struct location *location, struct backend **ret_backend,
                    struct error *error);
+int azure_backend_new(const struct location *location, struct backend **ret_backend,
+                      struct error *error);
 int oci_backend_new(const struct location *location, struct backend **ret_backend,
                     struct error *error);
 

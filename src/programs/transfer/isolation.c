@@ -2,17 +2,17 @@
 #include "programs/transfer/isolation.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <linux/capability.h>
 #include <malloc.h>
 #include <signal.h>
+#include <stdint.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/basic/file.h"
-
-enum { HEAPS_MAXIMUM = 8 };
+enum { HEAPS_MAXIMUM = 8, NOBODY = 65534 };
 
 /* The parent decides what a signal means, and may still need requests to clean up. Signals are
  * blocked and not ignored, because that is easily undone for a credential helper. */
@@ -28,20 +28,23 @@ static void block_signals(void)
     (void)signal(SIGCHLD, SIG_DFL);
 }
 
-static int drop_capabilities(bool writes_files)
+static int get_capabilities(uint32_t *ret_effective)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
-    uint32_t kept;
 
     if (syscall(SYS_capget, &header, sets) < 0)
         return -errno;
-    /* Containers usually have only the second, which also allows writing. */
-    kept = sets[0].effective & CAP_TO_MASK(CAP_DAC_READ_SEARCH);
-    if (!kept || writes_files)
-        kept |= sets[0].effective & CAP_TO_MASK(CAP_DAC_OVERRIDE);
-    sets[0] = (struct __user_cap_data_struct){.effective = kept, .permitted = kept};
-    sets[1] = (struct __user_cap_data_struct){0};
+    *ret_effective = sets[0].effective;
+    return 0;
+}
+
+static int keep_capabilities(uint32_t kept)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {
+        {.effective = kept, .permitted = kept}};
+
     return syscall(SYS_capset, &header, sets) < 0 ? -errno : 0;
 }
 
@@ -56,18 +59,46 @@ static void raise_file_limit(void)
     (void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-int isolate_transfer(int control, bool writes_files, struct error *error)
+static int report_rights(int result, struct error *error)
 {
-    int r = fd_set_inherited(control, false);
+    return error_set(error, "system", result, "Can't give up rights");
+}
 
+int isolate_process(struct error *error)
+{
     block_signals();
     raise_file_limit();
     /* By default a large machine would get a heap for each of hundreds of threads. */
     (void)mallopt(M_ARENA_MAX, HEAPS_MAXIMUM);
     /* With no_new_privs, a program that root executes does not get the capabilities back. */
-    if (r == 0 && (prctl(PR_SET_DUMPABLE, 0) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0))
-        r = -errno;
+    if (prctl(PR_SET_DUMPABLE, 0) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
+        return report_rights(-errno, error);
+    return 0;
+}
+
+int isolate_keep_files(bool writes, struct error *error)
+{
+    uint32_t effective = 0, kept;
+    int r = get_capabilities(&effective);
+
+    /* Containers usually have only the second, which also allows writing. */
+    kept = effective & CAP_TO_MASK(CAP_DAC_READ_SEARCH);
+    if (!kept || writes)
+        kept |= effective & CAP_TO_MASK(CAP_DAC_OVERRIDE);
     if (r == 0)
-        r = drop_capabilities(writes_files);
-    return r < 0 ? error_set(error, "system", r, "Can't give up rights") : 0;
+        r = keep_capabilities(kept);
+    return r < 0 ? report_rights(r, error) : 0;
+}
+
+int isolate_from_files(struct error *error)
+{
+    const bool stays_root =
+        geteuid() == 0 && (setgroups(0, NULL) < 0 || setresgid(NOBODY, NOBODY, NOBODY) < 0 ||
+                           setresuid(NOBODY, NOBODY, NOBODY) < 0);
+    int r = keep_capabilities(0);
+
+    /* A change of the user resets both. If the parent has ended meanwhile, its socket shows it. */
+    if (r == 0 && (prctl(PR_SET_DUMPABLE, 0) < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) < 0))
+        r = -errno;
+    return r < 0 ? report_rights(r, error) : stays_root;
 }

@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prepares a process that has credentials, and parses what servers send (docs/security.md). */
+/* Takes rights from the processes of this program (docs/security.md). They have no threads yet. */
 #pragma once
 
 #include <stdbool.h>
 
 #include "base/basic/error.h"
 
-/* Call it before there are threads. Of its capabilities the process keeps only one that lets it
- * read the credentials of a user who has run sudo. With `writes_files` it keeps the one that lets
- * it write to that user's folder, too. "system". */
-int isolate_transfer(int control, bool writes_files, struct error *error);
+/* For each of them, at its start. "system". */
+int isolate_process(struct error *error);
+
+/* For one that uses no network. Of its capabilities it keeps only one that lets it read the files
+ * of a user who has run sudo, and with `writes` the one that lets it write them. "system". */
+int isolate_keep_files(bool writes, struct error *error);
+
+/* For the one that parses what servers send. It gives up all capabilities, and root becomes
+ * `nobody`. Returns 1 if it has to stay root, because it may not change its user. "system". */
+int isolate_from_files(struct error *error);

@@ -41,6 +41,7 @@ struct job {
     unsigned failures, repeats, hedges;
     unsigned takeovers; /* of work for which other attempts wait (hedge.c) */
     unsigned streak;    /* failures since the last progress */
+    unsigned excused;   /* seconds of pauses that the server has asked for */
     uint64_t begun_usec, not_before_usec, progress_usec;
     uint64_t progress_mark, counted_mark; /* bytes: at `progress_usec`, and in the totals */
 };

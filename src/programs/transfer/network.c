@@ -7,6 +7,7 @@
 #include "base/basic/text.h"
 #include "programs/transfer/addresses.h"
 #include "programs/transfer/pump.h"
+#include "programs/transfer/trace.h"
 #include "programs/transfer/trust.h"
 
 enum {
@@ -19,6 +20,7 @@ int network_new(const struct transfer_settings *settings, struct network **ret_n
 {
     struct network *network;
     const char *tls;
+    int trace, r;
 
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
         return error_set(error, "installation-broken", ENOPKG, "Can't initialize libcurl");
@@ -27,9 +29,13 @@ int network_new(const struct transfer_settings *settings, struct network **ret_n
         return error_set(error, "installation-broken", ENOPKG,
                          "Stores need a libcurl that uses OpenSSL, but this one uses %s",
                          tls ? tls : "no TLS");
+    r = trace_open(&trace, error);
+    if (r < 0)
+        return r;
     network = allocate(sizeof *network);
     network->settings = *settings;
-    network->trust = trust_new();
+    network->trust = trust_new(settings->authority_file);
+    network->trace = trace;
     network->addresses = address_book_new();
     *ret_network = network;
     return 0;
@@ -41,6 +47,7 @@ void network_free(struct network *network)
         return;
     address_book_free(network->addresses);
     trust_free(network->trust);
+    close_fd(&network->trace);
     free(network);
     curl_global_cleanup();
 }
@@ -70,6 +77,7 @@ void wire_free(struct wire *wire)
 void wire_reset(struct wire *wire)
 {
     wire->cancelled = false;
+    wire->last = (struct wire_outcome){0};
     watch_reset(&wire->watch);
 }
 

@@ -18,6 +18,15 @@ struct network {
     struct paces paces;
     atomic_uint_least64_t rate_clock_nsec; /* when the bytes that have passed are paid for */
     atomic_bool upload_broke;              /* the last one, before its answer */
+    int trace;                             /* a file, or -1 */
+};
+
+/* Of a request. All is zero if it had no answer. */
+struct wire_outcome {
+    int status;
+    unsigned retry_after; /* seconds */
+    uint64_t body_bytes;  /* of the request */
+    char request_id[160]; /* the server's; may be empty */
 };
 
 struct wire {
@@ -25,9 +34,15 @@ struct wire {
     struct pump *pump;
     struct watch watch;
     atomic_bool cancelled;
+    struct wire_outcome last;
+
+    /* For the trace: the object or tag of the job, and the number of this attempt at it. */
+    char subject[256];
+    unsigned attempt;
 };
 
-/* Call it before there are threads. "installation-broken": libcurl is not usable. */
+/* Call it before there are threads. It opens all files that it will need. "installation-broken":
+ * libcurl is not usable. "store-setting". */
 int network_new(const struct transfer_settings *settings, struct network **ret_network,
                 struct error *error);
 void network_free(struct network *network);

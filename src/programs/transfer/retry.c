@@ -4,6 +4,7 @@
 #include <sys/random.h>
 
 #include "base/basic/clock.h"
+#include "base/basic/log.h"
 #include "programs/transfer/schedule.h"
 
 enum {
@@ -18,6 +19,8 @@ enum {
     PAUSE_ORDERED_USEC = 250000,
     BRIEF_LEAST_USEC = 2000000,
     THROTTLED_FACTOR = 3,
+    EXCUSED_SECONDS = 300, /* for all pauses of a job that the server asks for */
+    SILENT_PAUSE_SECONDS = 5,
 };
 
 static uint64_t least_of(uint64_t a, uint64_t b)
@@ -151,6 +154,21 @@ static uint64_t time_for_failures(const struct scheduler *scheduler, const struc
     return full_time(scheduler);
 }
 
+/* A pause that the server asks for does not count as time without progress. But it does for a
+ * caller with `outage_usec`, for which a pod waits. */
+static void excuse_pause(struct scheduler *scheduler, struct job *job, unsigned seconds,
+                         uint64_t now_usec)
+{
+    if (scheduler->network->settings.outage_usec > 0 || job->excused + seconds > EXCUSED_SECONDS)
+        return;
+    job->excused += seconds;
+    job->progress_usec += seconds * UINT64_C(1000000);
+    if (seconds > SILENT_PAUSE_SECONDS && now_usec >= scheduler->announced_usec) {
+        log_warning("The store asks for a pause of %u s", seconds);
+        scheduler->announced_usec = job->not_before_usec;
+    }
+}
+
 static void plan_retry(struct scheduler *scheduler, const struct run *run, uint64_t now_usec)
 {
     struct job *job = run->job;
@@ -161,6 +179,7 @@ static void plan_retry(struct scheduler *scheduler, const struct run *run, uint6
     job->streak++;
     if (job_live_runs(job) > 0)
         return;
+    excuse_pause(scheduler, job, run->delay_seconds, now_usec);
     if (usec_since(job->progress_usec, job->not_before_usec) >=
         time_for_failures(scheduler, job, now_usec))
         give_up(scheduler, job, now_usec);
@@ -203,7 +222,7 @@ void retry_judge(struct run *run, int result, struct error *error)
     if (!job->decided && result < 0 && run->repeat && job->repeats++ < REPEATS_MAXIMUM) {
         job->not_before_usec = now;
         scheduler->totals->counters.retries++;
-    } else if (!job->decided && result < 0 && is_temporary(&job->error)) {
+    } else if (!job->decided && result < 0 && (run->retry || is_temporary(&job->error))) {
         plan_retry(scheduler, run, now);
     } else {
         job->decided = true;

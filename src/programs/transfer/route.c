@@ -13,6 +13,8 @@
 #include "programs/transfer/settings.h"
 #include "programs/transfer/wire.h"
 
+#define BLANKS " \t\r\n"
+
 enum { SHOWN_MAXIMUM = 300 };
 
 DEFINE_CLEANUP(free_curl_url, CURLU *, curl_url_cleanup)
@@ -105,30 +107,54 @@ bool route_is_exempt(const char *list, const char *host, const char *port)
     CLEANUP(free_ptr) char *copy = text_copy(list);
     char *rest = copy, *entry;
 
-    while ((entry = strsep(&rest, ", \t"))) {
+    while ((entry = strsep(&rest, "," BLANKS))) {
         if (entry_has(entry, host, port))
             return true;
     }
     return false;
 }
 
+/* Returns the name of the one that is set, or NULL. */
 static const char *either_variable(const char *lower, const char *upper)
 {
-    const char *value = transfer_variable(lower);
-
-    return value ? value : transfer_variable(upper);
+    if (transfer_variable(lower))
+        return lower;
+    return transfer_variable(upper) ? upper : NULL;
 }
 
-static const char *choose_proxy(const struct route *route)
+static const char *choose_proxy_variable(const struct route *route)
 {
     const char *exempt = either_variable("no_proxy", "NO_PROXY");
     const char *proxy = route->tls ? either_variable("https_proxy", "HTTPS_PROXY")
                                    : either_variable("http_proxy", "HTTP_PROXY");
 
     if (host_is_loopback(route->host) ||
-        (exempt && route_is_exempt(exempt, route->host, route->port)))
+        (exempt && route_is_exempt(transfer_variable(exempt), route->host, route->port)))
         return NULL;
     return proxy ? proxy : either_variable("all_proxy", "ALL_PROXY");
+}
+
+/* A value from a Secret or a file often ends with a line break. */
+static int read_proxy(struct route *route, struct error *error)
+{
+    const char *value = transfer_variable(route->proxy_variable);
+    CLEANUP(free_curl_url) CURLU *parsed = curl_url();
+    size_t length;
+
+    value += strspn(value, BLANKS);
+    for (length = strlen(value); length > 0 && strchr(BLANKS, value[length - 1]);)
+        length--;
+    if (length == 0)
+        return 0;
+    route->proxy = text_format("%.*s", (int)length, value);
+    if (!parsed || curl_url_set(parsed, CURLUPART_URL, route->proxy,
+                                CURLU_NON_SUPPORT_SCHEME | CURLU_GUESS_SCHEME) != CURLUE_OK)
+        return error_set(
+            error, "store-setting", EINVAL,
+            "The proxy in %s must have the form http://[USER:PASSWORD@]HOST:PORT. In a "
+            "password, write %%40 for '@', %%2F for '/' and %%23 for '#'",
+            route->proxy_variable);
+    return 0;
 }
 
 static bool plain_http_is_allowed(const char *host)
@@ -177,7 +203,9 @@ int route_find(const char *url, bool local, struct route *ret_route, struct erro
         return error_set(error, "store-plain-http", EPERM, "Refusing to use %s without TLS",
                          route.shown);
     route.named = ip_address_of(route.host).bits == 0 && !host_is_loopback(route.host);
-    route.proxy = local ? NULL : choose_proxy(&route);
+    route.proxy_variable = local ? NULL : choose_proxy_variable(&route);
+    if (route.proxy_variable && read_proxy(&route, error) < 0)
+        return -EINVAL;
     *ret_route = route;
     route = ROUTE_INIT;
     return 0;
@@ -188,5 +216,6 @@ void route_done(struct route *route)
     free(route->shown);
     free(route->host);
     free(route->port);
+    free(route->proxy);
     *route = ROUTE_INIT;
 }

@@ -11,13 +11,14 @@ struct route {
     char *host;  /* without brackets */
     char *port;
     bool tls;
-    bool named;        /* the host is a name that DNS has to resolve */
-    const char *proxy; /* from the environment, or NULL. It may have a password. */
+    bool named;  /* the host is a name that DNS has to resolve */
+    char *proxy; /* from the environment, or NULL. It may have a password. */
+    const char *proxy_variable;
 };
 
 #define ROUTE_INIT ((struct route){0})
 
-/* `local`: as in `struct wire_request`. "store-answer", "store-plain-http". */
+/* `local`: as in `struct wire_request`. "store-answer", "store-plain-http", "store-setting". */
 int route_find(const char *url, bool local, struct route *ret_route, struct error *error);
 void route_done(struct route *route);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The threads that make attempts, and what a backend may call during one. */
 #include <errno.h>
+#include <stdio.h>
 #include <time.h>
 
 #include "base/basic/clock.h"
@@ -60,9 +61,9 @@ void attempt_repeat(struct attempt *attempt)
     run_of(attempt)->repeat = true;
 }
 
-void attempt_delay(struct attempt *attempt, unsigned seconds)
+void attempt_retry(struct attempt *attempt)
 {
-    run_of(attempt)->delay_seconds = seconds;
+    run_of(attempt)->retry = true;
 }
 
 bool attempt_wait(struct attempt *attempt, bool progress)
@@ -107,6 +108,33 @@ uint64_t run_mark(const struct run *run)
     return run->job->command->verb == TRANSFER_OBJECT_PUT ? watch->sent : watch->moved;
 }
 
+/* Any kind of server may have a proxy with such a limit. */
+static int report_large_body(const struct wire_outcome *last, struct error *error)
+{
+    CLEANUP(free_ptr) char *size = text_bytes(last->body_bytes);
+
+    return error_set(error, "store-refused", EFBIG,
+                     "The server or a proxy refuses a request of %s as too large (status 413). "
+                     "Raise its limit for the body size to 300 MiB (nginx: client_max_body_size)",
+                     size);
+}
+
+/* Adds what the last answer has said, besides the error of the backend. */
+static int review_failure(struct run *run, int result, struct error *error)
+{
+    const struct wire_outcome *last = &run->attempt.wire->last;
+    CLEANUP(free_ptr) char *message = NULL;
+
+    run->delay_seconds = last->retry_after;
+    if (last->status == 413)
+        result = report_large_body(last, error);
+    if (*last->request_id && error->message) {
+        message = error->message;
+        error->message = text_format("%s (request id %s)", message, last->request_id);
+    }
+    return result;
+}
+
 static int perform_attempt(struct run *run, struct error *error)
 {
     const struct job *job = run->job;
@@ -123,6 +151,8 @@ static int perform_attempt(struct run *run, struct error *error)
     }
     if (r == 0)
         r = backend->perform(backend, &run->attempt, error);
+    if (r < 0)
+        r = review_failure(run, r, error);
     if (run->overflowed)
         return error_set(error, "store-refused", EFBIG,
                          "A document or listing of the store has more than %zu bytes",
@@ -230,9 +260,19 @@ static void describe_attempt(struct run *run, const struct job *job)
                                     .segment_count = sends_object ? job->segment_count : 0,
                                     .failures = job->failures};
     run->document = BUFFER_INIT(answer_limit(command->verb, 0));
-    run->abandoned = run->shared = run->overflowed = run->repeat = false;
+    run->abandoned = run->shared = run->overflowed = run->repeat = run->retry = false;
     run->progress_usec = 0;
     run->delay_seconds = 0;
+}
+
+static void name_subject(struct wire *wire, const struct job *job)
+{
+    const struct channel_command *command = job->command;
+    const struct sha256_hex digest = sha256_to_hex(&command->object.digest);
+
+    (void)snprintf(wire->subject, sizeof wire->subject, "%s",
+                   command->verb >= TRANSFER_OBJECT_LIST ? command->tag : digest.text);
+    wire->attempt = job->failures + job->hedges + 1;
 }
 
 int run_start(struct scheduler *scheduler, struct job *job, bool probe)
@@ -253,6 +293,7 @@ int run_start(struct scheduler *scheduler, struct job *job, bool probe)
         return 0;
     }
     wire_reset(run->attempt.wire);
+    name_subject(run->attempt.wire, job);
     scheduler->idle = run->next;
     run->job = job;
     run->next = job->runs;

@@ -24,7 +24,7 @@ struct run {
 
     /* Only its thread uses these. */
     struct buffer document; /* the answer, unless it is an object */
-    bool overflowed, repeat;
+    bool overflowed, repeat, retry;
     unsigned delay_seconds;
 };
 
@@ -65,8 +65,9 @@ struct scheduler {
     uint64_t ticked_usec;
 
     enum store_health health;
-    uint64_t progress_usec; /* of any job */
-    uint64_t stalled_usec;  /* when no job had advanced for seconds, the last time (hedge.c) */
+    uint64_t progress_usec;  /* of any job */
+    uint64_t stalled_usec;   /* when no job had advanced for seconds, the last time (hedge.c) */
+    uint64_t announced_usec; /* the end of the last pause that was logged */
 };
 
 enum { HEDGE_COST = 10, HEDGE_CREDIT_MAXIMUM = 8 * HEDGE_COST /* each job earns 1 */ };

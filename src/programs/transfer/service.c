@@ -7,7 +7,9 @@
 
 #include "base/basic/clock.h"
 #include "base/basic/ipc.h"
+#include "base/basic/log.h"
 #include "base/basic/text.h"
+#include "programs/transfer/isolation.h"
 #include "programs/transfer/scheduler.h"
 
 enum {
@@ -179,12 +181,20 @@ static int start_scheduler(struct service *service, const struct transfer_option
     int r = transfer_settings_read(options, &settings, &service->failure);
 
     if (r == 0)
-        r = network_new(&settings, &network, &service->failure);
-    if (r == 0)
         r = factory(url, &backend, &service->failure);
-    if (r == 0)
-        service->scheduler = scheduler_new(backend, STEAL_PTR(network), totals);
-    return r;
+    if (r != 0)
+        return r;
+    settings.authority_file = backend->authority_file;
+    r = network_new(&settings, &network, &service->failure);
+    if (r == 0 && backend->is_remote)
+        r = isolate_from_files(&service->failure);
+    if (r < 0)
+        return r;
+    if (r > 0 && options->has_keys)
+        log_warning("This process could read the keys, because it may not change its user to "
+                    "nobody (CAP_SETUID, CAP_SETGID)");
+    service->scheduler = scheduler_new(backend, STEAL_PTR(network), totals);
+    return 0;
 }
 
 int service_run(int control, const char *url, backend_factory *factory, struct error *error)

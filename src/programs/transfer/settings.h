@@ -10,10 +10,11 @@
 enum { CONNECTIONS_MAXIMUM = 512 };
 
 struct transfer_settings {
-    uint64_t rate;         /* bytes in a second; 0: no limit */
-    unsigned connections;  /* the most at a time */
-    uint64_t timeout_usec; /* without progress, until a request fails for good */
-    uint64_t outage_usec;  /* see struct transfer_options */
+    uint64_t rate;              /* bytes in a second; 0: no limit */
+    unsigned connections;       /* the most at a time */
+    uint64_t timeout_usec;      /* without progress, until a request fails for good */
+    uint64_t outage_usec;       /* see struct transfer_options */
+    const char *authority_file; /* see struct backend */
 };
 
 /* Returns the value of a variable, or NULL if it is unset or empty. */

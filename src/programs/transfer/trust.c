@@ -3,6 +3,7 @@
 
 #include <curl/curl.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <glob.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -10,8 +11,10 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "base/basic/array.h"
 #include "base/basic/bundle.h"
 #include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "programs/transfer/settings.h"
 
@@ -25,17 +28,67 @@ struct trusted_set {
     X509_STORE *store;
 };
 
+enum { AUTHORITY_FILE_MAXIMUM = 16 << 20 };
+
+struct authority_file {
+    const char *setting; /* that names it. NULL: it is one of the machine's bundles. */
+    char *path;
+    char *data; /* NULL: it could not be read */
+    size_t length;
+};
+
 struct trust {
+    struct authority_file *files;
+    size_t file_count;
     pthread_mutex_t lock;
     struct trusted_set *sets;
     atomic_bool complete;
 };
 
-struct trust *trust_new(void)
+static void read_authority_file(struct trust *trust, const char *setting, const char *path)
 {
+    struct authority_file file = {.setting = setting};
+
+    if (!path)
+        return;
+    if (ARRAY_GROW(trust->files, trust->file_count) < 0)
+        abort();
+    file.path = text_copy(path);
+    (void)file_read(AT_FDCWD, path, AUTHORITY_FILE_MAXIMUM, &file.data, &file.length);
+    trust->files[trust->file_count++] = file;
+}
+
+/* Programs in Go need no hashes as names, so people make such directories without them. */
+static void read_authority_directories(struct trust *trust, const char *directories)
+{
+    CLEANUP(free_ptr) char *copy = text_copy_or_null(directories);
+    char *rest = copy, *directory;
+
+    while ((directory = strsep(&rest, ":"))) {
+        CLEANUP(free_ptr) char *pattern = text_format("%s/*", directory);
+        glob_t found;
+
+        if (!*directory || glob(pattern, 0, NULL, &found) != 0)
+            continue;
+        for (size_t i = 0; i < found.gl_pathc; i++)
+            read_authority_file(trust, NULL, found.gl_pathv[i]);
+        globfree(&found);
+    }
+}
+
+struct trust *trust_new(const char *profile_file)
+{
+    static const char *const names[] = {"STASIS_STORE_CA", "AWS_CA_BUNDLE", "SSL_CERT_FILE"};
     struct trust *trust = allocate(sizeof *trust);
 
     (void)pthread_mutex_init(&trust->lock, NULL);
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        read_authority_file(trust, names[i], transfer_variable(names[i]));
+    read_authority_file(trust, "ca_bundle in the profile", profile_file);
+    /* The command lines of AWS and Azure read this one. It may be meant for other programs. */
+    read_authority_file(trust, NULL, transfer_variable("REQUESTS_CA_BUNDLE"));
+    read_authority_file(trust, NULL, bundle_authorities());
+    read_authority_directories(trust, transfer_variable("SSL_CERT_DIR"));
     return trust;
 }
 
@@ -49,6 +102,12 @@ void trust_free(struct trust *trust)
         free(set->authorities);
         free(set);
     }
+    for (size_t i = 0; trust && i < trust->file_count; i++) {
+        free(trust->files[i].path);
+        free(trust->files[i].data);
+    }
+    if (trust)
+        free(trust->files);
     free(trust);
 }
 
@@ -76,22 +135,21 @@ static bool add_bundle(X509_STORE *store, const char *path)
     return path && add_certificates(store, BIO_new_file(path, "re"));
 }
 
-/* Programs in Go need no hashes as names, so people make such directories without them. */
-static void add_all_files(X509_STORE *store, const char *directories)
+/* Windows exports a certificate as DER. */
+static bool add_authority_file(X509_STORE *store, const struct authority_file *file)
 {
-    CLEANUP(free_ptr) char *copy = text_copy_or_null(directories);
-    char *rest = copy, *directory;
+    const unsigned char *next = (const unsigned char *)file->data;
+    X509 *certificate;
+    bool added;
 
-    while ((directory = strsep(&rest, ":"))) {
-        CLEANUP(free_ptr) char *pattern = text_format("%s/*", directory);
-        glob_t found;
-
-        if (!*directory || glob(pattern, 0, NULL, &found) != 0)
-            continue;
-        for (size_t i = 0; i < found.gl_pathc; i++)
-            (void)add_bundle(store, found.gl_pathv[i]);
-        globfree(&found);
-    }
+    if (!file->data)
+        return false;
+    if (add_certificates(store, BIO_new_mem_buf(file->data, (int)file->length)))
+        return true;
+    certificate = d2i_X509(NULL, &next, (long)file->length);
+    added = certificate && X509_STORE_add_cert(store, certificate) == 1;
+    X509_free(certificate);
+    return added;
 }
 
 /* A machine has only some of these. */
@@ -106,24 +164,20 @@ static void add_machine(X509_STORE *store, bool complete)
         if (directories[i])
             (void)X509_LOOKUP_add_dir(lookup, directories[i], X509_FILETYPE_PEM);
     }
-    if (!complete)
-        return;
-    if (!add_bundle(store, bundle_authorities()) && !add_bundle(store, curl->cainfo))
+    if (complete && !bundle_authorities() && !add_bundle(store, curl->cainfo))
         (void)add_bundle(store, X509_get_default_cert_file());
-    add_all_files(store, chosen);
 }
 
-static int add_private(X509_STORE *store, const char *authorities, struct error *error)
+static int add_private(const struct trust *trust, X509_STORE *store, const char *authorities,
+                       bool complete, struct error *error)
 {
-    static const char *const names[] = {"STASIS_STORE_CA", "AWS_CA_BUNDLE", "SSL_CERT_FILE"};
+    for (size_t i = 0; i < trust->file_count; i++) {
+        const struct authority_file *file = &trust->files[i];
 
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        const char *path = transfer_variable(names[i]);
-
-        if (path && !add_bundle(store, path))
+        if ((file->setting || complete) && !add_authority_file(store, file) && file->setting)
             return error_set(error, "store-setting", EINVAL,
-                             "%s names '%s', which can't be read or has no certificate", names[i],
-                             path);
+                             "%s names '%s', which can't be read or has no certificate",
+                             file->setting, file->path);
     }
     if (authorities && *authorities && !add_certificates(store, BIO_new_mem_buf(authorities, -1)))
         return error_set(error, "store-setting", EINVAL,
@@ -142,7 +196,7 @@ static int add_set(struct trust *trust, const char *authorities, bool complete, 
     /* As in libcurl, an intermediate authority can be trusted without its root. */
     (void)X509_STORE_set_flags(store, X509_V_FLAG_TRUSTED_FIRST | X509_V_FLAG_PARTIAL_CHAIN);
     add_machine(store, complete);
-    r = add_private(store, authorities, error);
+    r = add_private(trust, store, authorities, complete, error);
     ERR_clear_error(); /* the end of each file is an error, which libcurl would report later */
     if (r < 0)
         return r;

@@ -15,8 +15,9 @@
 
 struct trust;
 
-/* Reads nothing yet. */
-struct trust *trust_new(void);
+/* Reads the files that only the user may be able to read, but parses nothing yet. `profile_file`:
+ * the ca_bundle of a profile, or NULL. */
+struct trust *trust_new(const char *profile_file);
 void trust_free(struct trust *trust);
 
 /* Returns a store that also has `authorities` (PEM; may be NULL). It belongs to `trust`, and

@@ -17,8 +17,8 @@ enum { VALUE_MAXIMUM = 64 << 10 };
 
 static bool is_store_variable(const char *name)
 {
-    return text_starts_with(name, "AWS_") || text_ends_with(name, "_PROXY") ||
-           text_ends_with(name, "_proxy");
+    return text_starts_with(name, "AWS_") || text_starts_with(name, "AZURE_") ||
+           text_ends_with(name, "_PROXY") || text_ends_with(name, "_proxy");
 }
 
 static int load_variable(int folder, const char *name)
@@ -72,6 +72,7 @@ int variables_load(struct error *error)
     /* Otherwise a Secret with other keys would silently give way to the identity of the node. */
     return found ? 0
                  : error_set(error, "store-credentials", 0,
-                             "'%s' (" FOLDER_VARIABLE ") has no file such as AWS_ACCESS_KEY_ID",
+                             "'%s' (" FOLDER_VARIABLE
+                             ") has no file such as AWS_ACCESS_KEY_ID or AZURE_STORAGE_KEY",
                              path);
 }

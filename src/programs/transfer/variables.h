@@ -7,7 +7,7 @@
 
 #include "base/basic/error.h"
 
-/* Sets a variable for each file AWS_* and *_PROXY (in any case) of the folder in
+/* Sets a variable for each file AWS_*, AZURE_* and *_PROXY (in any case) of the folder in
  * $STASIS_STORE_VARIABLES, if that is set. The process must have no threads yet.
  * "store-credentials": the folder can't be read, or has no such file. */
 int variables_load(struct error *error);

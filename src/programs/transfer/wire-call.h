@@ -34,6 +34,9 @@ struct wire_call {
     uint64_t arrivals; /* counts headers and parts of the body */
     bool stopped;      /* by `receive` */
 
+    uint64_t begun_usec;
+    uint64_t answer_usec, total_usec; /* from then until the headers, and until the end */
+
     struct error failure; /* why a callback has ended the transfer */
     char problem[CURL_ERROR_SIZE];
 };

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/basic/array.h"
+#include "base/basic/clock.h"
 #include "programs/transfer/wire-call.h"
 
 enum {
@@ -80,6 +81,7 @@ static void begin_answer(struct wire_call *call)
     }
     call->answer.status = (int)status;
     call->has_headers = true;
+    call->answer_usec = clock_now_usec() - call->begun_usec;
     if (call->wire->watch.kind == WAIT_SEND)
         call_enter(call, WAIT_STORED);
     call_enter(call, WAIT_RECEIVE);

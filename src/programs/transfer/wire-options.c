@@ -75,7 +75,8 @@ static CURLcode prepare_tls(CURL *easy, void *tls, void *context)
 
 static bool set_tls(struct wire_call *call)
 {
-    const struct wire_request *request = call->request;
+    const char *pem = call->request->identity;
+    struct curl_blob identity = {(void *)pem, pem ? strlen(pem) : 0, CURL_BLOB_COPY};
     CURL *easy = call->easy;
 
     return !curl_easy_setopt(easy, CURLOPT_CAINFO, NULL) &&
@@ -83,8 +84,8 @@ static bool set_tls(struct wire_call *call)
            !curl_easy_setopt(easy, CURLOPT_SSL_CTX_FUNCTION, prepare_tls) &&
            !curl_easy_setopt(easy, CURLOPT_SSL_CTX_DATA, call) &&
            !curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2) &&
-           !curl_easy_setopt(easy, CURLOPT_SSLCERT, request->client_certificate) &&
-           !curl_easy_setopt(easy, CURLOPT_SSLKEY, request->client_key);
+           !curl_easy_setopt(easy, CURLOPT_SSLCERT_BLOB, pem ? &identity : NULL) &&
+           !curl_easy_setopt(easy, CURLOPT_SSLKEY_BLOB, pem ? &identity : NULL);
 }
 
 /* Credential helpers must not inherit connections. */

@@ -2,13 +2,19 @@
 #include "programs/transfer/wire.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+#include <time.h>
 
 #include "base/basic/clock.h"
 #include "programs/transfer/pump.h"
+#include "programs/transfer/trace.h"
 #include "programs/transfer/wire-call.h"
 
-enum { CHECK_INTERVAL_MSEC = 100 };
+#define ID_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/=:._-"
+
+enum { CHECK_INTERVAL_MSEC = 100, RETRY_AFTER_MAXIMUM = 86400 };
 
 static void wire_call_done(struct wire_call *call)
 {
@@ -87,7 +93,17 @@ static int explain_result(const struct wire_call *call, CURLcode result, struct 
     /* libcurl quotes a malformed proxy with its password. */
     bool quotes = proxy && strchr(call->problem, '\'');
     CLEANUP(free_ptr) char *problem = http_problem_text(result, quotes ? "" : call->problem);
+    CLEANUP(free_ptr)
+    char *through = proxy ? text_format(" (through the proxy in %s)", call->route->proxy_variable)
+                          : text_copy("");
+    long tunnel = 0;
 
+    (void)curl_easy_getinfo(call->easy, CURLINFO_HTTP_CONNECTCODE, &tunnel);
+    if (tunnel == 407)
+        return error_set(
+            error, "store-unreachable", EHOSTUNREACH,
+            "The proxy in %s wants a user and a password, or refuses them (status 407)",
+            call->route->proxy_variable);
     switch (result) {
     case CURLE_PEER_FAILED_VERIFICATION:
     case CURLE_SSL_ISSUER_ERROR:
@@ -104,12 +120,11 @@ static int explain_result(const struct wire_call *call, CURLcode result, struct 
     case CURLE_SSL_CONNECT_ERROR:
         return error_set(error, "store-unreachable", EHOSTUNREACH,
                          "The TLS handshake has failed; does this port speak TLS? (%s)%s", problem,
-                         proxy ? " (through a proxy)" : "");
+                         through);
     default:
         if (result == CURLE_OPERATION_TIMEDOUT && call->connected)
             return error_set(error, "store-timeout", ETIMEDOUT, "%s", problem);
-        return error_set(error, "store-unreachable", EHOSTUNREACH, "%s%s", problem,
-                         proxy ? " (through a proxy)" : "");
+        return error_set(error, "store-unreachable", EHOSTUNREACH, "%s%s", problem, through);
     }
 }
 
@@ -157,6 +172,39 @@ static bool wait_is_late(const struct watch *watch)
     return watch_waited_usec(watch, clock_now_usec()) > paces_late_usec(watch->paces, watch->kind);
 }
 
+static unsigned parse_retry_after(const struct wire_answer *answer)
+{
+    const char *text = wire_header(answer, "Retry-After"), *date = wire_header(answer, "Date");
+    uint64_t seconds = 0;
+
+    if (text && text_to_uint64(text, &seconds) < 0) {
+        const time_t end = curl_getdate(text, NULL);
+        const time_t now = date ? curl_getdate(date, NULL) : time(NULL);
+
+        seconds = now >= 0 && end > now ? (uint64_t)(end - now) : 0;
+    }
+    return (unsigned)MIN(seconds, RETRY_AFTER_MAXIMUM);
+}
+
+static struct wire_outcome describe_outcome(const struct wire_call *call)
+{
+    static const char *const names[] = {"x-amz-request-id",     "x-amzn-requestid",
+                                        "x-ms-request-id",      "x-ms-correlation-request-id",
+                                        "x-guploader-uploadid", "x-github-request-id",
+                                        "x-request-id"};
+    struct wire_outcome outcome = {.status = call->answer.status,
+                                   .retry_after = parse_retry_after(&call->answer),
+                                   .body_bytes = call->length};
+    const char *id = NULL;
+
+    for (size_t i = 0; !id && i < sizeof names / sizeof *names; i++)
+        id = wire_header(&call->answer, names[i]);
+    if (id)
+        (void)snprintf(outcome.request_id, sizeof outcome.request_id, "%.*s",
+                       (int)strspn(id, ID_CHARACTERS), id);
+    return outcome;
+}
+
 static int perform_call(struct wire_call *call, struct error *error)
 {
     struct wire *wire = call->wire;
@@ -192,6 +240,7 @@ static int perform_once(struct wire *wire, const struct wire_request *request,
         .reader = {.segments = request->segments},
         .length = request->body ? request->length
                                 : segments_length(request->segments, request->segment_count),
+        .begun_usec = clock_now_usec(),
         .body = BUFFER_INIT(WIRE_BODY_MAXIMUM)};
     int r;
 
@@ -199,6 +248,9 @@ static int perform_once(struct wire *wire, const struct wire_request *request,
     watch_enter(&wire->watch, request->local ? WAIT_NONE : WAIT_CONNECT);
     r = wire->cancelled ? -ECANCELED : perform_call(&call, error);
     watch_enter(&wire->watch, WAIT_NONE);
+    call.total_usec = clock_now_usec() - call.begun_usec;
+    wire->last = describe_outcome(&call);
+    trace_call(&call, r, error);
     *ret_again = r == -EKEYREJECTED && !call.all_authorities;
     if (r < 0)
         return r;
@@ -217,6 +269,7 @@ int wire_perform(struct wire *wire, const struct wire_request *request,
     bool again;
     int r = route_find(request->url, request->local, &route, error);
 
+    wire->last = (struct wire_outcome){0};
     if (r < 0)
         return r;
     r = perform_once(wire, request, &route, ret_answer, &again, &failure);

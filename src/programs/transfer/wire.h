@@ -50,10 +50,11 @@ struct wire_request {
      * and the time limit is short. */
     bool local;
 
-    /* Optional. Certificates (PEM) of authorities that are trusted in addition, and the files with
-     * our own certificate and key. */
-    const char *authorities;
-    const char *client_certificate, *client_key;
+    bool redirected; /* another server has named the URL, whose path may be a secret */
+
+    /* Optional, as PEM: authorities that are trusted in addition, and our own certificate with its
+     * key. */
+    const char *authorities, *identity;
 };
 
 /* Returns 0 for a complete answer with any status. Else "store-unreachable", "store-timeout",

@@ -50,7 +50,7 @@ static const char *find_cure(const char *code)
          "Check the Secret or the identity of the agents (docs/kubernetes.md). `kubectl snapshot "
          "doctor` shows which rights are missing."},
         {"store-untrusted", "For a private authority, set tls.caBundleConfigMapRef below "
-                            "storage.s3 or storage.oci of the chart."},
+                            "storage.s3, storage.az or storage.oci of the chart."},
         {"store-plain-http", "Give the server a certificate. In a network that you trust, set "
                              "storage.plainHttp of the chart."},
         {"keys-folder", "Check that the Secret that storage.keysSecretRef of the chart names is in "

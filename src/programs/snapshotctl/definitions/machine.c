@@ -9,7 +9,7 @@ static const struct option_definition doctor_options[] = {
      .help = "Also measure the speed of the snapshot directory",
      .more = "Writes and reads a temporary file of 256 MiB, without the page cache if the file "
              "system allows that. From an object store, it also reads up to 512 MiB with 64 "
-             "connections, instead of 64 MiB with 8.",
+             "connections, instead of 64 MiB with 8, and it writes an object of the largest size.",
      .example = "snapshotctl doctor --speed"},
     END_OF_OPTIONS,
 };

@@ -9,7 +9,7 @@
 #include "base/basic/text.h"
 #include "base/http/printable.h"
 
-enum { REASON_MAXIMUM = 400, DELAY_MAXIMUM = 3600 };
+enum { REASON_MAXIMUM = 400 };
 
 bool answer_is_temporary(const struct wire_answer *answer)
 {
@@ -54,16 +54,12 @@ static bool names_a_rule(const char *reason)
            strcasestr(reason, "exceed");
 }
 
-int answer_fail(struct attempt *attempt, const struct wire_answer *answer, const char *server,
-                struct error *error)
+int answer_fail(const struct wire_answer *answer, const char *server, struct error *error)
 {
     CLEANUP(free_ptr) char *reason = describe_errors(answer);
     CLEANUP(free_ptr) char *text = text_format("%s answers %d%s", server, answer->status, reason);
-    const char *after = wire_header(answer, "Retry-After");
-    int status = answer->status, seconds;
+    int status = answer->status;
 
-    if (after && text_to_int(after, &seconds) == 0 && seconds > 0)
-        attempt_delay(attempt, seconds < DELAY_MAXIMUM ? (unsigned)seconds : DELAY_MAXIMUM);
     if (status == 429 || status == 503)
         return error_set(error, "store-throttled", EBUSY, "%s", text);
     if (status == 408)

@@ -19,5 +19,4 @@ bool answer_is_temporary(const struct wire_answer *answer);
 bool answer_has_code(const struct wire_answer *answer, const char *code);
 
 /* Records the failure, with the reasons that the server gives. 404 is "store-not-found". */
-int answer_fail(struct attempt *attempt, const struct wire_answer *answer, const char *server,
-                struct error *error);
+int answer_fail(const struct wire_answer *answer, const char *server, struct error *error);

@@ -29,6 +29,8 @@ struct authorizer {
     struct challenge challenge;
     struct grant grants[ACCESS_COUNT];
     char *login_note; /* about the last login that was read */
+    bool login_awaited, has_login;
+    bool deletes_with_push; /* the server has refused the action "delete" */
 };
 
 struct authorizer *authorizer_new(const struct registry_endpoint *endpoint, const char *repository)
@@ -60,7 +62,9 @@ static char *needed_scope(const struct authorizer *authorizer, enum access acces
     static const char *const actions[ACCESS_COUNT] = {"pull", "pull,push", "pull,delete"};
     const char *demanded = authorizer->grants[access].demanded_scope;
     CLEANUP(free_ptr)
-    char *own = text_format("repository:%s:%s", authorizer->repository, actions[access]);
+    char *own = text_format(
+        "repository:%s:%s", authorizer->repository,
+        actions[access == ACCESS_DELETE && authorizer->deletes_with_push ? ACCESS_PUSH : access]);
 
     return demanded && !text_equal(demanded, own) ? text_format("%s %s", own, demanded)
                                                   : STEAL_PTR(own);
@@ -68,6 +72,8 @@ static char *needed_scope(const struct authorizer *authorizer, enum access acces
 
 static void note_login(struct authorizer *authorizer, const struct login *login)
 {
+    authorizer->login_awaited = login->awaited;
+    authorizer->has_login = !login_is_empty(login);
     free(authorizer->login_note);
     authorizer->login_note = login_is_empty(login)
                                  ? text_format("Without a login (%s)", login->source)
@@ -143,17 +149,24 @@ static int ensure_grant(struct authorizer *authorizer, struct attempt *attempt, 
 int authorizer_get(struct authorizer *authorizer, struct attempt *attempt, enum access access,
                    char **ret_value, unsigned *ret_serial, struct error *error)
 {
+    bool asks_for_delete;
     int r = 0;
 
     monitor_lock(&authorizer->monitor);
+    asks_for_delete = access == ACCESS_DELETE && !authorizer->deletes_with_push;
     if (authorizer->challenge.scheme != CHALLENGE_NONE)
         r = ensure_grant(authorizer, attempt, access, error);
+    /* Quay knows only the actions "pull" and "push", and gives no token if another is asked for. */
+    if (r == -EACCES && asks_for_delete && error_is(error, "store-denied")) {
+        authorizer->deletes_with_push = true;
+        attempt_repeat(attempt);
+    }
     if (r == 0) {
         *ret_value = text_copy_or_null(authorizer->grants[access].value);
         *ret_serial = authorizer->grants[access].serial;
     }
     monitor_unlock(&authorizer->monitor);
-    return authorizer_explain(authorizer, r, error);
+    return authorizer_explain(authorizer, attempt, r, error);
 }
 
 void authorizer_refused(struct authorizer *authorizer, enum access access, unsigned serial,
@@ -179,11 +192,24 @@ void authorizer_refused(struct authorizer *authorizer, enum access access, unsig
     monitor_unlock(&authorizer->monitor);
 }
 
-int authorizer_explain(struct authorizer *authorizer, int result, struct error *error)
+bool authorizer_has_user_token(struct authorizer *authorizer)
+{
+    bool has;
+
+    monitor_lock(&authorizer->monitor);
+    has = authorizer->has_login && authorizer->challenge.scheme == CHALLENGE_BEARER;
+    monitor_unlock(&authorizer->monitor);
+    return has;
+}
+
+int authorizer_explain(struct authorizer *authorizer, struct attempt *attempt, int result,
+                       struct error *error)
 {
     if (result != -EACCES || !error_is(error, "store-denied"))
         return result;
     monitor_lock(&authorizer->monitor);
+    if (authorizer->login_awaited)
+        attempt_retry(attempt);
     if (authorizer->login_note)
         (void)error_wrap(error, result, "%s", authorizer->login_note);
     monitor_unlock(&authorizer->monitor);

@@ -24,5 +24,10 @@ int authorizer_get(struct authorizer *authorizer, struct attempt *attempt, enum 
 void authorizer_refused(struct authorizer *authorizer, enum access access, unsigned serial,
                         const struct wire_answer *answer);
 
-/* Adds the source of the login to an error "store-denied". Returns `result`. */
-int authorizer_explain(struct authorizer *authorizer, int result, struct error *error);
+/* Whether requests have tokens that were given for a login. */
+bool authorizer_has_user_token(struct authorizer *authorizer);
+
+/* Adds the source of the login to an error "store-denied", and has the attempt repeated if a login
+ * may still come. Returns `result`. */
+int authorizer_explain(struct authorizer *authorizer, struct attempt *attempt, int result,
+                       struct error *error);

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/transfer/oci/blobs.h"
 
-#include <inttypes.h>
-
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 #include "programs/transfer/oci/answer.h"
 #include "programs/transfer/oci/reference.h"
+#include "programs/transfer/presence.h"
 
 char *blob_path(const struct object *object)
 {
@@ -16,23 +15,22 @@ char *blob_path(const struct object *object)
 int blob_find(struct repository *repository, struct attempt *attempt, enum access access,
               const struct object *object, struct error *error)
 {
+    struct presence presence = presence_of(object);
     CLEANUP(reply_done) struct reply reply = REPLY_INIT;
+    CLEANUP(error_done) struct error failure = ERROR_INIT;
     CLEANUP(free_ptr) char *path = blob_path(object);
-    const struct call call = {.method = "HEAD", .access = access, .path = path};
-    const char *length;
-    uint64_t bytes;
-    int r = repository_call(repository, attempt, &call, &reply, error);
+    CLEANUP(free_ptr) char *range = text_format("Range: %s", presence.range);
+    const struct call call = {.method = "GET",
+                              .access = access,
+                              .path = path,
+                              .headers = {*presence.range ? range : NULL},
+                              .receive = presence_receive,
+                              .context = &presence};
+    int r = repository_call(repository, attempt, &call, &reply, &failure);
 
-    if (r < 0)
-        return r;
-    if (!answer_is_success(&reply.answer))
-        return repository_fail(repository, attempt, &reply, error);
-    length = wire_header(&reply.answer, "Content-Length");
-    if (length && text_to_uint64(length, &bytes) == 0 && bytes != object->bytes)
-        return error_set(error, "store-not-found", ENOENT,
-                         "The blob has %" PRIu64 " bytes instead of %" PRIu64, bytes,
-                         object->bytes);
-    return 0;
+    if (r == 0 && !answer_is_success(&reply.answer))
+        r = repository_fail(repository, attempt, &reply, &failure);
+    return presence_judge(&presence, attempt, r, &reply.answer, &failure, error);
 }
 
 /* Returns the URL to which the blob goes. It may be on another server. */

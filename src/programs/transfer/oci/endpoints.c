@@ -12,8 +12,9 @@
 #include "base/basic/text.h"
 #include "programs/transfer/oci/reference.h"
 #include "programs/transfer/oci/toml.h"
+#include "programs/transfer/settings.h"
 
-#define DEFAULT_DIRECTORIES "/etc/containerd/certs.d:/etc/docker/certs.d"
+#define DEFAULT_DIRECTORIES "/etc/containerd/certs.d:/etc/docker/certs.d:/etc/containers/certs.d"
 
 enum { SETTINGS_FILE_MAXIMUM = 1 << 20 };
 
@@ -30,6 +31,7 @@ static void registry_endpoint_done(struct registry_endpoint *endpoint)
     free(endpoint->authorities);
     free(endpoint->client_certificate);
     free(endpoint->client_key);
+    free(endpoint->identity);
     for (char **header = endpoint->headers; *header; header++)
         free(*header);
     *endpoint = (struct registry_endpoint){0};
@@ -282,11 +284,37 @@ static int read_mirror_variable(struct endpoints *endpoints, struct error *error
     return 0;
 }
 
+/* If a file is missing, the identity stays incomplete, and requests to this server fail. */
+static void read_identity(struct registry_endpoint *endpoint)
+{
+    const char *paths[] = {endpoint->client_certificate, endpoint->client_key};
+
+    for (size_t i = 0; paths[0] && i < (text_equal(paths[0], paths[1]) ? 1 : 2); i++) {
+        CLEANUP(free_ptr) char *text = NULL, *before = endpoint->identity;
+        size_t length;
+        int r = file_read(AT_FDCWD, paths[i], SETTINGS_FILE_MAXIMUM, &text, &length);
+
+        if (r < 0)
+            log_warning("Could not read %s: %s", paths[i], strerror(-r));
+        endpoint->identity = text_format("%s%s\n", before ? before : "", r < 0 ? "" : text);
+    }
+}
+
+static char *list_hosts_roots(void)
+{
+    const char *setting = transfer_variable("STASIS_REGISTRY_HOSTS");
+    const char *home = transfer_variable("HOME");
+
+    if (setting)
+        return text_copy(setting);
+    return home ? text_format(DEFAULT_DIRECTORIES ":%s/.config/containers/certs.d", home)
+                : text_copy(DEFAULT_DIRECTORIES);
+}
+
 int endpoints_find(const char *registry, struct endpoints *ret_endpoints, struct error *error)
 {
     CLEANUP(endpoints_done) struct endpoints endpoints = ENDPOINTS_INIT;
-    const char *setting = getenv("STASIS_REGISTRY_HOSTS");
-    CLEANUP(free_ptr) char *roots = text_copy(setting && *setting ? setting : DEFAULT_DIRECTORIES);
+    CLEANUP(free_ptr) char *roots = list_hosts_roots();
     char *rest = text_equal(roots, "none") ? NULL : roots;
     bool hub = is_docker_hub(registry);
     int r;
@@ -299,6 +327,9 @@ int endpoints_find(const char *registry, struct endpoints *ret_endpoints, struct
         return r;
     for (const char *root; rest && (root = strtok_r(rest, ":", &rest));)
         read_hosts_root(&endpoints, root);
+    read_identity(&endpoints.origin);
+    for (size_t i = 0; i < endpoints.mirror_count; i++)
+        read_identity(&endpoints.mirrors[i]);
     *ret_endpoints = endpoints;
     endpoints = ENDPOINTS_INIT;
     return 0;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The addresses of a registry and of its mirrors, with their certificates. They come from
- * $STASIS_STORE_MIRROR, and from the directories in which containerd and Docker keep their settings
- * for each registry ($STASIS_REGISTRY_HOSTS).
+ * $STASIS_STORE_MIRROR, and from the directories in which containerd, Docker and Podman keep their
+ * settings for each registry ($STASIS_REGISTRY_HOSTS).
  */
 #pragma once
 
@@ -21,13 +21,13 @@ struct registry_endpoint {
     char *path;         /* of the API, mostly "/v2" */
     char *authorities;  /* certificates as PEM that are trusted besides the usual ones, or NULL */
     char *client_certificate, *client_key;       /* files, or NULL */
+    char *identity;                              /* their contents, from endpoints_find() */
     char *headers[ENDPOINT_HEADERS_MAXIMUM + 1]; /* "Name: value", up to NULL */
 };
 
 /* Members of a `struct wire_request`. They also apply to the servers that an endpoint refers to. */
-#define ENDPOINT_CERTIFICATES(endpoint)                                                           \
-    .authorities = (endpoint)->authorities, .client_certificate = (endpoint)->client_certificate, \
-    .client_key = (endpoint)->client_key
+#define ENDPOINT_CERTIFICATES(endpoint) \
+    .authorities = (endpoint)->authorities, .identity = (endpoint)->identity
 
 struct endpoints {
     char *name; /* of the registry, as mirrors know it: "docker.io" for Docker Hub */

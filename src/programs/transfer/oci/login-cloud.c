@@ -9,12 +9,14 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
+#include "programs/transfer/azure/identity.h"
+#include "programs/transfer/bucket/refusal.h"
 #include "programs/transfer/s3/signature.h"
 #include "programs/transfer/s3/sources.h"
+#include "programs/transfer/url.h"
 
-#define ECR_HOST                                                                                   \
-    "^[0-9]{12}\\.dkr[.-]ecr(-fips)?\\.([a-z0-9-]+)\\.(amazonaws\\.com|amazonaws\\.com\\.cn|on\\." \
-    "aws)$"
+#define ECR_HOST \
+    "^[0-9]{12}\\.dkr[.-]ecr(-fips)?\\.([a-z0-9-]+)\\.(amazonaws\\.(com|com\\.cn|eu)|on\\.aws)$"
 
 enum { MISSES_MAXIMUM = 4096 };
 
@@ -47,11 +49,28 @@ static bool is_google_registry(const char *host)
            text_equal(host, "gcr.io");
 }
 
+static bool is_azure_registry(const char *host)
+{
+    return text_ends_with(host, ".azurecr.io") || text_ends_with(host, ".azurecr.cn") ||
+           text_ends_with(host, ".azurecr.us");
+}
+
 bool is_cloud_registry(const char *host)
 {
     struct ecr ecr;
 
-    return is_google_registry(host) || parse_ecr_host(host, &ecr);
+    return is_google_registry(host) || is_azure_registry(host) || parse_ecr_host(host, &ecr);
+}
+
+char *cloud_authority_file(const char *host)
+{
+    CLEANUP(profiles_done) struct profiles profiles = PROFILES_INIT;
+    struct ecr ecr;
+
+    /* A login reports a file that is malformed. */
+    if (!parse_ecr_host(host, &ecr) || profiles_load(&profiles, NULL) < 0)
+        return NULL;
+    return profiles_authority_file(&profiles);
 }
 
 static int find_ecr_service(const struct ecr *ecr, struct url *ret_server, struct error *error)
@@ -65,8 +84,9 @@ static int find_ecr_service(const struct ecr *ecr, struct url *ret_server, struc
         return r;
     address = profiles_endpoint(&profiles, "ecr", "AWS_ENDPOINT_URL_ECR");
     if (!address)
-        address = text_format("https://%s.%s.%s", ecr->fips ? "ecr-fips" : "api.ecr", region->name,
-                              region_domain(region));
+        address = text_format("https://%s.%s.%s",
+                              ecr->fips || profiles_want_fips(&profiles) ? "ecr-fips" : "api.ecr",
+                              region->name, region_domain(region));
     if (!url_parse(address, ret_server))
         return error_set(error, "store-credentials", EINVAL,
                          "The endpoint of ECR must have the form https://HOST[:PORT]");
@@ -82,8 +102,8 @@ static int read_ecr_answer(const struct wire_answer *answer, const struct creden
     CLEANUP(free_ptr) char *reason = credentials_hide(keys, signature, type);
 
     if (answer->status != 200)
-        return search_fail_for_status(strstr(type, "Throttling") ? 429 : answer->status,
-                                      *reason ? reason : NULL, error);
+        return refusal_of_service(strstr(type, "Throttling") ? 429 : answer->status,
+                                  *reason ? reason : NULL, error);
     if (!login_decode(login, json_member_text(data, "authorizationToken")))
         return error_set(error, "store-answer", EPROTO, "The answer has no token");
     return 0;
@@ -139,7 +159,9 @@ static int login_from_ecr(struct wire *wire, const struct ecr *ecr, struct login
 static int login_from_google(struct wire *wire, struct login *login, struct error *error)
 {
     CLEANUP(credentials_done) struct credentials token = CREDENTIALS_INIT;
-    struct search search = {.wire = wire, .misses = BUFFER_INIT(MISSES_MAXIMUM)};
+    struct search search = {.wire = wire,
+                            .endpoint = &(struct endpoint){.google = true},
+                            .misses = BUFFER_INIT(MISSES_MAXIMUM)};
     int r = source_google(&search, &token, error);
 
     if (r > 0) {
@@ -148,9 +170,50 @@ static int login_from_google(struct wire *wire, struct login *login, struct erro
         login->source = text_copy("Google's metadata service");
     } else if (r == 0) {
         login->source = text_copy_or_null(search.misses.data);
+        login->awaited = search.awaited;
     }
     buffer_done(&search.misses);
     return r < 0 ? r : 0;
+}
+
+/* The registry exchanges a token of Entra ID for a refresh token of its own. */
+static int ask_azure_registry(struct wire *wire, const char *host, const struct credentials *token,
+                              struct login *login, struct error *error)
+{
+    static const char *const headers[] = {"Content-Type: application/x-www-form-urlencoded", NULL};
+    CLEANUP(wire_answer_done) struct wire_answer answer = WIRE_ANSWER_INIT;
+    CLEANUP(free_ptr) char *url = text_format("https://%s/oauth2/exchange", host);
+    CLEANUP(free_ptr) char *encoded = url_encode(token->bearer, false);
+    CLEANUP(free_ptr)
+    char *form = text_format("grant_type=access_token&service=%s&access_token=%s", host, encoded);
+    const struct wire_request request = {
+        .method = "POST", .url = url, .headers = headers, .body = form, .length = strlen(form)};
+    json_auto_t *root = NULL;
+    int r = wire_perform(wire, &request, &answer, error);
+
+    if (r < 0)
+        return r;
+    if (answer.status != 200)
+        return refusal_of_service(answer.status, NULL, error);
+    root = json_loads(answer.body, 0, NULL);
+    if (!*json_member_text(root, "refresh_token"))
+        return error_set(error, "store-answer", EPROTO, "The answer has no refresh_token");
+    login->refresh_token = text_copy(json_member_text(root, "refresh_token"));
+    return 0;
+}
+
+static int login_from_azure(struct wire *wire, const char *host, struct login *login,
+                            struct error *error)
+{
+    CLEANUP(credentials_done) struct credentials token = CREDENTIALS_INIT;
+    int r = azure_identity_token(wire, "https://containerregistry.azure.net", &token, error);
+
+    if (r == 0 && token.bearer)
+        r = ask_azure_registry(wire, host, &token, login, error);
+    if (r < 0)
+        return error_wrap(error, r, "Could not get a login from ACR");
+    login->source = STEAL_PTR(token.source);
+    return 0;
 }
 
 int login_from_cloud(struct wire *wire, const char *host, struct login *login, struct error *error)
@@ -159,5 +222,6 @@ int login_from_cloud(struct wire *wire, const char *host, struct login *login, s
 
     if (parse_ecr_host(host, &ecr))
         return login_from_ecr(wire, &ecr, login, error);
-    return is_google_registry(host) ? login_from_google(wire, login, error) : 0;
+    return is_google_registry(host) ? login_from_google(wire, login, error)
+                                    : login_from_azure(wire, host, login, error);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Logins to ECR and to Google's registries, with the identity of the pod or of the machine. Images
- * don't have the credential helpers of the clouds. */
+/* Logins to ECR, ACR and Google's registries, with the identity of the pod or of the machine.
+ * Images don't have the credential helpers of the clouds. */
 #pragma once
 
 #include "programs/transfer/oci/login.h"
@@ -9,6 +9,9 @@
 /* Whether the host is one of these registries. No other one gets such a login. */
 bool is_cloud_registry(const char *host);
 
-/* Fills the empty `login`; if there is no identity, only its source. Does nothing for other hosts.
+/* Returns the ca_bundle of the profile for a host of ECR, else NULL. The caller frees it. */
+char *cloud_authority_file(const char *host);
+
+/* Fills the empty `login`; if there is no identity, only its source.
  * "store-credentials", and the codes of requests. */
 int login_from_cloud(struct wire *wire, const char *host, struct login *login, struct error *error);

@@ -15,6 +15,7 @@
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "programs/transfer/credential-program.h"
+#include "programs/transfer/monitor.h"
 #include "programs/transfer/oci/endpoints.h"
 #include "programs/transfer/oci/waiting.h"
 
@@ -77,13 +78,13 @@ static int follow_login_helper(struct helper_run *run)
     return ended;
 }
 
-static int await_login_helper(struct attempt *attempt, struct helper_run *run, struct error *error)
+static int await_login_helper(struct helper_run *run, struct error *error)
 {
     uint64_t start = clock_now_usec();
     int r;
 
     while ((r = follow_login_helper(run)) == 0) {
-        if (!attempt_wait(attempt, false))
+        if (!monitor_is_awaited())
             return -ECANCELED;
         if (clock_seconds_since(start) > HELPER_SECONDS)
             return error_set(error, "store-credentials", ETIMEDOUT, "%s did not answer within %d s",
@@ -119,8 +120,7 @@ static int read_helper_answer(const struct helper_run *run, const char *host, st
     return 0;
 }
 
-int login_helper_run(struct attempt *attempt, const char *name, const char *host,
-                     struct login *login, struct error *error)
+int login_helper_run(const char *name, const char *host, struct login *login, struct error *error)
 {
     CLEANUP(helper_run_done)
     struct helper_run run = {.program = text_format("docker-credential-%s", name),
@@ -137,6 +137,6 @@ int login_helper_run(struct attempt *attempt, const char *name, const char *host
         return LOGIN_HELPER_MISSING;
     if (r < 0)
         return error_set(error, "store-credentials", r, "Could not start %s", run.program);
-    r = await_login_helper(attempt, &run, error);
+    r = await_login_helper(&run, error);
     return r < 0 ? r : read_helper_answer(&run, host, login, error);
 }

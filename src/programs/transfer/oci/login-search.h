@@ -3,9 +3,14 @@
 #pragma once
 
 #include "programs/transfer/backend.h"
+#include "programs/transfer/monitor.h"
 #include "programs/transfer/oci/login.h"
 
 /* Reads the files anew, and may run a credential helper. Finding no login is a success.
  * "store-credentials", or -ECANCELED. */
 int login_find(struct attempt *attempt, const char *host, const char *repository,
                struct login *ret_login, struct error *error);
+
+/* For the monitor: the login of the files and their helpers for HOST/REPOSITORY. Each member
+ * is "+TEXT" or "-", and a zero byte. */
+monitor_service serve_registry_login;

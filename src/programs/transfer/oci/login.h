@@ -12,6 +12,7 @@ struct login {
     char *refresh_token;   /* for the service that gives tokens; Docker's "identitytoken" */
     char *token;           /* for the registry itself; Docker's "registrytoken" */
     char *source;          /* for messages: where it is from, or why it is missing */
+    bool awaited;          /* it is empty, but a service that gives one may be starting */
 };
 
 #define LOGIN_INIT ((struct login){0})

@@ -1,4 +1,4 @@
-transfer_oci_needs = [wire, transfer_s3, jansson, threads]
+transfer_oci_needs = [transfer_azure, transfer_s3, jansson, threads]
 transfer_oci_lib = static_library('transfer-oci',
   'answer.c', 'authorizer.c', 'blobs.c', 'challenge.c', 'endpoints.c', 'login-cloud.c',
   'login-helper.c', 'login-search.c', 'login.c',

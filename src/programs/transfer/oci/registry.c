@@ -8,6 +8,7 @@
 #include "base/basic/text.h"
 #include "programs/transfer/backend.h"
 #include "programs/transfer/oci/blobs.h"
+#include "programs/transfer/oci/login-cloud.h"
 #include "programs/transfer/oci/source.h"
 #include "programs/transfer/oci/tags.h"
 
@@ -112,6 +113,7 @@ static void registry_free(struct backend *backend)
         server_done(&registry->mirrors[i]);
     spools_free(registry->spools);
     endpoints_done(&registry->endpoints);
+    free(backend->authority_file);
     free(registry->name);
     free(registry);
 }
@@ -133,7 +135,10 @@ int oci_backend_new(const struct location *location, struct backend **ret_backen
 
     if (r < 0)
         return r;
-    registry->backend = (struct backend){registry_perform, registry_free};
+    registry->backend = (struct backend){.perform = registry_perform,
+                                         .free = registry_free,
+                                         .is_remote = true,
+                                         .authority_file = cloud_authority_file(location->host)};
     registry->name = text_copy(location->path);
     registry->spools = spools_new(SPOOL_BUDGET);
     registry->origin = open_server(registry, &endpoints->origin, NULL);

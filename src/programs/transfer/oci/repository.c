@@ -189,6 +189,7 @@ static int send_call(struct repository *repository, struct attempt *attempt,
                                          .segment_count = call->segment_count,
                                          .receive = call->receive,
                                          .context = call->context,
+                                         .redirected = reply->redirected,
                                          ENDPOINT_CERTIFICATES(endpoint)};
     CLEANUP(free_ptr)
     char *header = authorization ? text_format("Authorization: %s", authorization) : NULL;
@@ -256,8 +257,8 @@ static char *first_url(const struct repository *repository, const struct call *c
     return STEAL_PTR(url);
 }
 
-int repository_call(struct repository *repository, struct attempt *attempt, const struct call *call,
-                    struct reply *reply, struct error *error)
+static int follow_redirects(struct repository *repository, struct attempt *attempt,
+                            const struct call *call, struct reply *reply, struct error *error)
 {
     int r = ensure_url(repository, attempt, error);
 
@@ -286,13 +287,34 @@ int repository_call(struct repository *repository, struct attempt *attempt, cons
                      repository->endpoint->host);
 }
 
+/* Quay creates a repository when a token to push is asked for, and answers 401 until then. */
+int repository_call(struct repository *repository, struct attempt *attempt, const struct call *call,
+                    struct reply *reply, struct error *error)
+{
+    CLEANUP(reply_done) struct reply second = REPLY_INIT;
+    struct call pushing = *call;
+    int r = follow_redirects(repository, attempt, call, reply, error);
+
+    if (r < 0 || reply->answer.status != 401 || call->access != ACCESS_PULL || call->receive ||
+        !authorizer_has_user_token(repository->authorizer))
+        return r;
+    pushing.access = ACCESS_PUSH;
+    if (follow_redirects(repository, attempt, &pushing, &second, NULL) == 0 &&
+        (answer_is_success(&second.answer) || second.answer.status == 404)) {
+        reply_done(reply);
+        *reply = second;
+        second = REPLY_INIT;
+    }
+    return 0;
+}
+
 int repository_fail(struct repository *repository, struct attempt *attempt,
                     const struct reply *reply, struct error *error)
 {
     CLEANUP(free_ptr) char *server = reference_host(reply->url);
-    int r = answer_fail(attempt, &reply->answer, server, error);
+    int r = answer_fail(&reply->answer, server, error);
 
     if (!reference_same_server(reply->url, repository->url))
         return error_wrap(error, r, "Redirected by %s", repository->endpoint->host);
-    return authorizer_explain(repository->authorizer, r, error);
+    return authorizer_explain(repository->authorizer, attempt, r, error);
 }

@@ -5,17 +5,19 @@
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "programs/transfer/oci/answer.h"
 #include "programs/transfer/oci/blobs.h"
 #include "programs/transfer/oci/reference.h"
 
 #define MANIFEST_TYPE "application/vnd.oci.image.manifest.v1+json"
+#define INDEX_TYPE "application/vnd.oci.image.index.v1+json"
 
 /* With fewer types, a registry hides or converts what other programs have written. */
-#define ACCEPT_MANIFESTS                                                   \
-    "Accept: " MANIFEST_TYPE ", application/vnd.oci.image.index.v1+json, " \
-    "application/vnd.docker.distribution.manifest.v2+json, "               \
+#define ACCEPT_MANIFESTS                                     \
+    "Accept: " MANIFEST_TYPE ", " INDEX_TYPE ", "            \
+    "application/vnd.docker.distribution.manifest.v2+json, " \
     "application/vnd.docker.distribution.manifest.list.v2+json"
 
 #define TAG_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -83,8 +85,8 @@ static int ensure_empty_blob(struct repository *repository, struct attempt *atte
     struct error failure = ERROR_INIT;
     int r = blob_find(repository, attempt, ACCESS_PUSH, &empty, &failure);
 
-    /* An answer to HEAD has no reason, so a missing right is left to the upload, too. */
-    if (r == -ENOENT || r == -EACCES) {
+    /* The upload gives the better reason for a missing right, and mends a blob without bytes. */
+    if (r == -ENOENT || r == -EACCES || error_is(&failure, "store-answer")) {
         error_done(&failure);
         return blob_upload(repository, attempt, &empty, ARTIFACT_EMPTY, error);
     }
@@ -144,10 +146,13 @@ static int check_stored_manifest(struct repository *repository, struct attempt *
 static int send_manifest(struct repository *repository, struct attempt *attempt,
                          struct error *error)
 {
+    json_auto_t *document = json_loads(attempt->document, 0, NULL);
+    const bool is_index = text_equal(json_member_text(document, "mediaType"), INDEX_TYPE);
     const struct call call = {
         .method = "PUT",
         .access = ACCESS_PUSH,
-        .headers = {"Content-Type: " MANIFEST_TYPE, attempt->exclusive ? "If-None-Match: *" : NULL},
+        .headers = {is_index ? "Content-Type: " INDEX_TYPE : "Content-Type: " MANIFEST_TYPE,
+                    attempt->exclusive ? "If-None-Match: *" : NULL},
         .body = attempt->document};
     CLEANUP(reply_done) struct reply reply = REPLY_INIT;
     int r = call_manifest(repository, attempt, call, attempt->tag, &reply, error);

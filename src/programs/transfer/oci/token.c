@@ -117,7 +117,7 @@ static int ask_token_service(struct attempt *attempt, const struct registry_endp
     /* Its reason might repeat the password. */
     answer.length = 0;
     if (answer_is_temporary(&answer))
-        return answer_fail(attempt, &answer, server, error);
+        return answer_fail(&answer, server, error);
     return error_set(error, "store-denied", EACCES, "%s answers %d", server, answer.status);
 }
 

@@ -7,7 +7,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/url.h"
 
 #define LABEL_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
@@ -24,6 +24,8 @@ bool region_parse(const char *name, struct region *ret_region)
 
 const char *region_domain(const struct region *region)
 {
+    if (text_starts_with(region->name, "eusc-"))
+        return "amazonaws.eu";
     return text_starts_with(region->name, "cn-") ? "amazonaws.com.cn" : "amazonaws.com";
 }
 
@@ -84,8 +86,7 @@ static int choose_region(struct endpoint *endpoint, const struct profiles *profi
     if (endpoint->google)
         name = "auto";
     /* A server of AWS accepts only its own region. */
-    if (host && (!name || strstr(host, ".amazonaws.com")) &&
-        region_from_host(host, &endpoint->region))
+    if (host && (!name || strstr(host, ".amazonaws.")) && region_from_host(host, &endpoint->region))
         return 0;
     if (!region_parse(name ? name : DEFAULT_REGION, &endpoint->region))
         return error_set(error, "store-setting", EINVAL,
@@ -142,6 +143,7 @@ int endpoint_configure(const struct location *location, const struct profiles *p
         return r;
     if (endpoint.google && !endpoint.server.host)
         (void)url_parse("https://storage.googleapis.com", &endpoint.server);
+    endpoint.fips = profiles_want_fips(profiles);
     recognize_aws(&endpoint);
     r = choose_addressing(&endpoint, profiles, error);
     if (r < 0)
@@ -154,9 +156,9 @@ int endpoint_configure(const struct location *location, const struct profiles *p
 char *endpoint_host(const struct endpoint *endpoint, const struct region *region)
 {
     CLEANUP(free_ptr)
-    char *server = endpoint->server.host
-                       ? text_copy(endpoint->server.host)
-                       : text_format("s3.%s.%s", region->name, region_domain(region));
+    char *server = endpoint->server.host ? text_copy(endpoint->server.host)
+                                         : text_format("s3%s.%s.%s", endpoint->fips ? "-fips" : "",
+                                                       region->name, region_domain(region));
 
     return endpoint->bucket_in_host ? text_format("%s.%s", endpoint->bucket, server)
                                     : STEAL_PTR(server);

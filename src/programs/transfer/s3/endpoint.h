@@ -6,8 +6,8 @@
 
 #include "base/basic/error.h"
 #include "data/remote/location.h"
+#include "programs/transfer/bucket/url.h"
 #include "programs/transfer/s3/profiles.h"
-#include "programs/transfer/s3/url.h"
 
 struct region {
     char name[64];
@@ -18,7 +18,7 @@ struct endpoint {
     char *bucket;
     struct region region; /* as far as the settings show it */
     bool bucket_in_host;
-    bool google;
+    bool google, fips;
 };
 
 #define ENDPOINT_INIT ((struct endpoint){0})
@@ -37,5 +37,5 @@ void endpoint_done(struct endpoint *endpoint);
 /* Returns false if `name` is NULL or could not be one part of a host name. */
 bool region_parse(const char *name, struct region *ret_region);
 
-/* Returns "amazonaws.com", or what China has instead. */
+/* Returns "amazonaws.com", or what China or the European Sovereign Cloud has instead. */
 const char *region_domain(const struct region *region);

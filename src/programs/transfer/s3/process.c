@@ -67,11 +67,19 @@ static int run_shell(const char *command, struct buffer *output, int *ret_status
     return r;
 }
 
-int source_process(const char *command, struct credentials *ret_credentials, struct error *error)
+int serve_profile_process(const char *argument, struct buffer *answer, struct error *error)
 {
-    CLEANUP(buffer_done) struct buffer output = BUFFER_INIT(OUTPUT_MAXIMUM);
-    int status = 0, r = run_shell(command, &output, &status);
+    CLEANUP(profiles_done) struct profiles profiles = PROFILES_INIT;
+    const char *command;
+    int status = 0, r = profiles_load(&profiles, error);
 
+    if (r < 0)
+        return r;
+    command = profiles_get(&profiles, argument, "credential_process");
+    if (!command)
+        return error_set(error, "store-credentials", EINVAL, "It has no credential_process");
+    answer->maximum = OUTPUT_MAXIMUM;
+    r = run_shell(command, answer, &status);
     if (r == -ETIMEDOUT)
         return error_set(error, "store-credentials", ETIMEDOUT,
                          "credential_process has not ended within %d seconds", PROCESS_SECONDS);
@@ -84,6 +92,17 @@ int source_process(const char *command, struct credentials *ret_credentials, str
                          "credential_process ended with %s %d. Run its command to see why",
                          WIFEXITED(status) ? "status" : "signal",
                          WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
+    return 0;
+}
+
+int source_process(struct search *search, const char *profile, struct credentials *ret_credentials,
+                   struct error *error)
+{
+    CLEANUP(buffer_done) struct buffer output = MONITOR_ANSWER_INIT;
+    int r = monitor_ask(search->wire, serve_profile_process, profile, &output, error);
+
+    if (r < 0)
+        return r;
     r = search_parse_keys(output.length ? output.data : "", time(NULL), ret_credentials, error);
     return r < 0 ? error_wrap(error, r, "credential_process") : r;
 }

@@ -12,7 +12,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/values.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define BLANKS " \t"
@@ -143,21 +143,29 @@ int profiles_parse(struct profiles *profiles, const char *text, size_t length, b
     return 0;
 }
 
-/* Returns NULL if there is no home. */
-static char *profile_file_path(const char *variable, const char *name)
+static char *expand_home(const char *path)
 {
-    CLEANUP(free_ptr) char *path = value_of_variable(variable);
     CLEANUP(free_ptr) char *home = value_of_variable("HOME");
 
-    if (path && home && text_starts_with(path, "~/"))
-        return text_format("%s%s", home, path + 1);
-    return path || !home ? STEAL_PTR(path) : text_format("%s/.aws/%s", home, name);
+    return home && text_starts_with(path, "~/") ? text_format("%s%s", home, path + 1)
+                                                : text_copy(path);
 }
 
-static int load_profile_file(struct profiles *profiles, const char *path, bool is_config,
-                             struct error *error)
+/* Returns NULL if there is no home. */
+static char *profile_file_path(bool is_config)
 {
-    CLEANUP(free_ptr) char *text = NULL;
+    CLEANUP(free_ptr)
+    char *path = value_of_variable(is_config ? "AWS_CONFIG_FILE" : "AWS_SHARED_CREDENTIALS_FILE");
+    CLEANUP(free_ptr) char *home = value_of_variable("HOME");
+
+    if (path)
+        return expand_home(path);
+    return home ? text_format("%s/.aws/%s", home, is_config ? "config" : "credentials") : NULL;
+}
+
+int serve_profile_file(const char *argument, struct buffer *answer, struct error *error)
+{
+    CLEANUP(free_ptr) char *path = profile_file_path(text_equal(argument, "config")), *text = NULL;
     size_t length;
     int r;
 
@@ -165,18 +173,31 @@ static int load_profile_file(struct profiles *profiles, const char *path, bool i
     if (!path || access(path, F_OK) < 0)
         return 0;
     r = file_read(AT_FDCWD, path, FILE_MAXIMUM, &text, &length);
+    if (r == 0 && length > 0)
+        r = buffer_append(answer, text, length);
     if (r < 0)
         return error_set(error, "store-credentials", EINVAL, "Can't read %s: %s", path,
                          strerror(-r));
-    r = profiles_parse(profiles, text, length, is_config, error);
+    return 0;
+}
+
+static int load_profile_file(struct profiles *profiles, const char *path, bool is_config,
+                             struct error *error)
+{
+    CLEANUP(buffer_done) struct buffer text = MONITOR_ANSWER_INIT;
+    int r =
+        monitor_ask(NULL, serve_profile_file, is_config ? "config" : "credentials", &text, error);
+
+    if (r < 0 || text.length == 0)
+        return r;
+    r = profiles_parse(profiles, text.data, text.length, is_config, error);
     return r < 0 ? error_wrap(error, r, "Can't use %s", path) : 0;
 }
 
 int profiles_load(struct profiles *ret_profiles, struct error *error)
 {
     CLEANUP(profiles_done) struct profiles profiles = PROFILES_INIT;
-    CLEANUP(free_ptr) char *config = profile_file_path("AWS_CONFIG_FILE", "config");
-    CLEANUP(free_ptr) char *keys = profile_file_path("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+    CLEANUP(free_ptr) char *config = profile_file_path(true), *keys = profile_file_path(false);
     int r = load_profile_file(&profiles, config, true, error);
 
     if (r == 0)
@@ -242,6 +263,23 @@ char *profiles_endpoint(const struct profiles *profiles, const char *service, co
     for (length = strlen(value); length > 0 && value[length - 1] == '/';)
         length--;
     return value_trim(value, length);
+}
+
+char *profiles_authority_file(const struct profiles *profiles)
+{
+    CLEANUP(free_ptr) char *variable = value_of_variable("AWS_CA_BUNDLE");
+    const char *path = profiles_get(profiles, profiles->selected, "ca_bundle");
+
+    return path && !variable ? expand_home(path) : NULL;
+}
+
+bool profiles_want_fips(const struct profiles *profiles)
+{
+    CLEANUP(free_ptr) char *variable = value_of_variable("AWS_USE_FIPS_ENDPOINT");
+    const char *value =
+        variable ? variable : profiles_get(profiles, profiles->selected, "use_fips_endpoint");
+
+    return value && strcasecmp(value, "true") == 0;
 }
 
 void profiles_done(struct profiles *profiles)

@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "base/basic/error.h"
+#include "programs/transfer/monitor.h"
 
 struct profiles {
     struct profile_entry *entries;
@@ -33,5 +34,15 @@ const char *profiles_get(const struct profiles *profiles, const char *name, cons
  * $AWS_ENDPOINT_URL, the selected profile. It has no slash at the end, and the caller frees it.
  * NULL: none is configured. */
 char *profiles_endpoint(const struct profiles *profiles, const char *service, const char *variable);
+
+/* Returns the path in `ca_bundle`, which the caller frees. NULL: there is none, or $AWS_CA_BUNDLE
+ * overrides it. */
+char *profiles_authority_file(const struct profiles *profiles);
+
+/* Whether $AWS_USE_FIPS_ENDPOINT or the selected profile asks for those endpoints. */
+bool profiles_want_fips(const struct profiles *profiles);
+
+/* For the monitor: the text of the file "config" or "credentials". */
+monitor_service serve_profile_file;
 
 void profiles_done(struct profiles *profiles);

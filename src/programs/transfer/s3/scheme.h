@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/basic/error.h"
-#include "programs/transfer/s3/url.h"
+#include "programs/transfer/bucket/url.h"
 #include "programs/transfer/wire.h"
 
 /* Where plain HTTP is not allowed, the result is https at once. Else it asks the server, with

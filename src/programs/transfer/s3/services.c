@@ -7,12 +7,14 @@
 #include <strings.h>
 
 #include <arpa/inet.h>
+#include <netdb.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-member.h"
-#include "programs/transfer/s3/signature.h"
+#include "programs/transfer/bucket/refusal.h"
+#include "programs/transfer/bucket/token-file.h"
+#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/s3/sources.h"
-#include "programs/transfer/s3/values.h"
 
 #define ECS_ADDRESS "169.254.170.2"
 #define EC2_ENDPOINT "http://169.254.169.254"
@@ -36,7 +38,7 @@ static int parse_service_keys(const struct wire_answer *answer, const char *sour
 {
     int r = answer->status == 200 ? search_parse_keys(answer->body, search_server_time(answer),
                                                       ret_credentials, error)
-                                  : search_fail_for_status(answer->status, NULL, error);
+                                  : refusal_of_service(answer->status, NULL, error);
 
     if (r > 0)
         ret_credentials->source = text_copy(source);
@@ -73,7 +75,9 @@ static int ask_container_service(struct search *search, const char *address,
         return error_set(error, "store-credentials", EINVAL,
                          "It must be a URL with https, or with http and the address of loopback, "
                          "ECS or EKS");
-    r = file ? search_read_token(file, &token, error) : 0;
+    r = file ? token_of_variable(search->wire, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", &token,
+                                 error)
+             : 0;
     if (r < 0)
         return r;
     if (token && !value_fits_header(token))
@@ -103,6 +107,17 @@ int source_container(struct search *search, struct credentials *ret_credentials,
     return r < 0 ? error_wrap(error, r, "Can't get credentials from %s", variable) : r;
 }
 
+static bool has_address(const struct url *url)
+{
+    CLEANUP(free_ptr) char *name = url_host_name(url);
+    struct addrinfo *found;
+
+    if (getaddrinfo(name, NULL, NULL, &found) != 0)
+        return false;
+    freeaddrinfo(found);
+    return true;
+}
+
 /* The first request to a metadata service shows whether this machine has one. Returns 1 if it has
  * answered with success. */
 static int find_metadata_service(struct search *search, const char *method, const char *base,
@@ -122,12 +137,14 @@ static int find_metadata_service(struct search *search, const char *method, cons
         error_move(error, &failure);
         return r;
     }
+    /* In GKE it ignores a pod in its first seconds. Outside of Google, its name has no address. */
+    search->awaited = r < 0 && search->endpoint->google && has_address(&url);
     if (r < 0)
         return search_note_miss(search, "the metadata service at %s does not answer%s", base,
                                 search->endpoint->google ? ""
                                                          : " (in a pod, its hop limit must be 2)");
     if (ret_answer->status == 429 || ret_answer->status >= 500)
-        return search_fail_for_status(ret_answer->status, NULL, error);
+        return refusal_of_service(ret_answer->status, NULL, error);
     if (ret_answer->status != 200)
         return search_note_miss(search, "the metadata service at %s answers with status %d", base,
                                 ret_answer->status);
@@ -149,7 +166,7 @@ static int ask_for_instance_role(struct search *search, const char *base, const 
     if (roles.status == 404)
         return search_note_miss(search, "the EC2 instance has no role");
     if (roles.status != 200)
-        return search_fail_for_status(roles.status, NULL, error);
+        return refusal_of_service(roles.status, NULL, error);
     role = value_trim(roles.body, strcspn(roles.body, "\n"));
     if (!*role || !value_fits_header(role) || strpbrk(role, " /?#%"))
         return error_set(error, "store-credentials", EPROTO, "The name of the role is malformed");

@@ -8,22 +8,8 @@
 #include <stdint.h>
 
 #include "data/copy/sha256.h"
-#include "programs/transfer/s3/credentials.h"
-
-enum { HEADERS_MAXIMUM = 12 };
-
-/* The headers of a request, as wire_perform() takes them. */
-struct headers {
-    char *lines[HEADERS_MAXIMUM + 1];
-    size_t count;
-};
-
-#define HEADERS_INIT ((struct headers){0})
-
-/* `format` gives "name: value", with the name in lower case. */
-void headers_add(struct headers *headers, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-void headers_done(struct headers *headers);
+#include "programs/transfer/bucket/credentials.h"
+#include "programs/transfer/bucket/headers.h"
 
 struct signature_input {
     const char *method;
@@ -37,8 +23,8 @@ struct signature_input {
 
 /*
  * Adds the headers that authorize a request with keys, and returns the signature. Of the headers
- * that are there, it covers "host" and those that begin with "x-". "range" stays out, because
- * caches change it to fetch whole slices.
+ * that are there, it covers "host" and those that begin with "content-", which Ceph demands, or
+ * "x-". "range" stays out, because caches change it to fetch whole slices.
  */
 struct sha256_hex signature_add(struct headers *headers, const struct signature_input *input,
                                 const struct credentials *credentials);

@@ -3,17 +3,16 @@
 #include "programs/transfer/s3/sources.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/basic/cleanup.h"
-#include "base/basic/file.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/token-file.h"
+#include "programs/transfer/bucket/values.h"
 
-enum { TOKEN_MAXIMUM = 64 << 10, MISSES_MAXIMUM = 16 << 10, ROLES_IN_CHAIN_MAXIMUM = 8 };
+enum { MISSES_MAXIMUM = 16 << 10, ROLES_IN_CHAIN_MAXIMUM = 8 };
 
 int search_note_miss(struct search *search, const char *format, ...)
 {
@@ -25,32 +24,6 @@ int search_note_miss(struct search *search, const char *format, ...)
     va_end(arguments);
     (void)buffer_printf(&search->misses, "%s%s", search->misses.length ? "; " : "", text);
     return 0;
-}
-
-int search_read_token(const char *path, char **ret_token, struct error *error)
-{
-    CLEANUP(free_ptr) char *text = NULL;
-    CLEANUP(free_ptr) char *token = NULL;
-    size_t length;
-    int r = file_read(AT_FDCWD, path, TOKEN_MAXIMUM, &text, &length);
-
-    if (r < 0)
-        return error_set(error, "store-credentials", EACCES, "Can't read the token in %s: %s", path,
-                         strerror(-r));
-    token = value_trim(text, length);
-    if (!*token || !value_fits_header(token))
-        return error_set(error, "store-credentials", EINVAL, "%s does not contain one token", path);
-    *ret_token = STEAL_PTR(token);
-    return 0;
-}
-
-int search_fail_for_status(int status, const char *reason, struct error *error)
-{
-    const char *code = status >= 500 ? "store-server" : "store-credentials";
-
-    return error_set(error, status == 429 ? "store-throttled" : code, EACCES,
-                     "The service answers with status %d%s%s", status, reason ? ", " : "",
-                     reason ? reason : "");
 }
 
 int64_t search_server_time(const struct wire_answer *answer)
@@ -131,22 +104,27 @@ static int source_role_variables(struct search *search, struct credentials *ret_
     CLEANUP(free_ptr) char *token_file = value_of_variable("AWS_WEB_IDENTITY_TOKEN_FILE");
     CLEANUP(free_ptr) char *arn = value_of_variable("AWS_ROLE_ARN");
     CLEANUP(free_ptr) char *session_name = value_of_variable("AWS_ROLE_SESSION_NAME");
+    CLEANUP(free_ptr) char *token = NULL;
     struct role role = {.arn = arn, .session_name = session_name};
+    int r;
 
     if (!token_file)
         return search_note_miss(search, "AWS_WEB_IDENTITY_TOKEN_FILE is not set");
     if (!arn)
         return error_set(error, "store-credentials", EINVAL,
                          "AWS_WEB_IDENTITY_TOKEN_FILE is set, but AWS_ROLE_ARN is not");
-    return name_source(source_web_identity(search, &role, token_file, ret_credentials, error),
-                       text_format("the role %s (AWS_WEB_IDENTITY_TOKEN_FILE)", arn),
+    r = token_of_variable(search->wire, "AWS_WEB_IDENTITY_TOKEN_FILE", &token, error);
+    if (r == 0)
+        r = source_web_identity(search, &role, token, ret_credentials, error);
+    return name_source(r, text_format("the role %s (AWS_WEB_IDENTITY_TOKEN_FILE)", arn),
                        ret_credentials, error);
 }
 
 /* What a profile has by itself, without a role. */
-static int read_profile_keys(const struct profiles *profiles, const char *name,
+static int read_profile_keys(struct search *search, const char *name,
                              struct credentials *ret_credentials, struct error *error)
 {
+    const struct profiles *profiles = &search->profiles;
     const char *key_id = profiles_get(profiles, name, "aws_access_key_id");
     const char *secret = profiles_get(profiles, name, "aws_secret_access_key");
     const char *token = profiles_get(profiles, name, "aws_session_token");
@@ -162,7 +140,7 @@ static int read_profile_keys(const struct profiles *profiles, const char *name,
         return error_set(error, "store-credentials", EINVAL,
                          "It has only one of aws_access_key_id and aws_secret_access_key");
     if (command)
-        return source_process(command, ret_credentials, error);
+        return source_process(search, name, ret_credentials, error);
     if (profiles_get(profiles, name, "sso_session") ||
         profiles_get(profiles, name, "sso_start_url") ||
         profiles_get(profiles, name, "login_session"))
@@ -187,6 +165,30 @@ static int ask_named_source(struct search *search, const char *name,
                      "credential_source must be Environment, EcsContainer or Ec2InstanceMetadata");
 }
 
+int serve_profile_token(const char *argument, struct buffer *answer, struct error *error)
+{
+    CLEANUP(profiles_done) struct profiles profiles = PROFILES_INIT;
+    const char *path;
+    int r = profiles_load(&profiles, error);
+
+    if (r < 0)
+        return r;
+    path = profiles_get(&profiles, argument, "web_identity_token_file");
+    return path
+               ? token_file_read(path, answer, error)
+               : error_set(error, "store-credentials", EINVAL, "It has no web_identity_token_file");
+}
+
+static int assume_with_profile_token(struct search *search, const char *name,
+                                     const struct role *role, struct credentials *ret_credentials,
+                                     struct error *error)
+{
+    CLEANUP(buffer_done) struct buffer token = MONITOR_ANSWER_INIT;
+    int r = monitor_ask(search->wire, serve_profile_token, name, &token, error);
+
+    return r < 0 ? r : source_web_identity(search, role, token.data, ret_credentials, error);
+}
+
 static int resolve_profile(struct search *search, const char *name, unsigned depth,
                            struct credentials *ret_credentials, struct error *error);
 
@@ -208,7 +210,7 @@ static int assume_profile_role(struct search *search, const char *name, unsigned
     int r = 0;
 
     if (token_file)
-        return source_web_identity(search, &role, token_file, ret_credentials, error);
+        return assume_with_profile_token(search, name, &role, ret_credentials, error);
     if (profiles_get(profiles, name, "mfa_serial"))
         return error_set(error, "store-credentials", ENOTSUP,
                          "Stasis can't ask for the code of mfa_serial. First run 'eval \"$(aws "
@@ -217,7 +219,7 @@ static int assume_profile_role(struct search *search, const char *name, unsigned
     if (depth == ROLES_IN_CHAIN_MAXIMUM)
         return error_set(error, "store-credentials", ELOOP, "source_profile leads in a circle");
     if (text_equal(base_profile, name))
-        r = read_profile_keys(profiles, name, &base, error);
+        r = read_profile_keys(search, name, &base, error);
     else if (base_profile)
         r = resolve_profile(search, base_profile, depth + 1, &base, error);
     else if (base_source)
@@ -242,7 +244,7 @@ static int resolve_profile(struct search *search, const char *name, unsigned dep
         return error_set(error, "store-credentials", EINVAL, "There is no profile '%s' in %s", name,
                          profiles->files);
     return has_role ? assume_profile_role(search, name, depth, ret_credentials, error)
-                    : read_profile_keys(profiles, name, ret_credentials, error);
+                    : read_profile_keys(search, name, ret_credentials, error);
 }
 
 static int source_profile(struct search *search, struct credentials *ret_credentials,
@@ -315,7 +317,7 @@ int sources_search(struct wire *wire, const struct endpoint *endpoint, credentia
                    struct credentials *ret_credentials, struct error *error)
 {
     CLEANUP(search_done)
-    struct search search = {wire, endpoint, PROFILES_INIT, BUFFER_INIT(MISSES_MAXIMUM)};
+    struct search search = {wire, endpoint, PROFILES_INIT, BUFFER_INIT(MISSES_MAXIMUM), false};
     CLEANUP(credentials_done) struct credentials found = CREDENTIALS_INIT;
     int r = profiles_load(&search.profiles, error);
 
@@ -331,6 +333,7 @@ int sources_search(struct wire *wire, const struct endpoint *endpoint, credentia
     if (!can_be_sent(&found))
         return error_set(error, "store-credentials", EINVAL,
                          "The credentials from %s contain a control character", found.source);
+    found.awaited = search.awaited;
     credentials_move(ret_credentials, &found);
     return 0;
 }

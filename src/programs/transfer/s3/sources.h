@@ -9,7 +9,7 @@
 
 #include "base/basic/error.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/credentials.h"
+#include "programs/transfer/bucket/credentials.h"
 #include "programs/transfer/s3/endpoint.h"
 #include "programs/transfer/s3/profiles.h"
 #include "programs/transfer/wire.h"
@@ -19,6 +19,7 @@ struct search {
     const struct endpoint *endpoint;
     struct profiles profiles;
     struct buffer misses; /* where there was nothing, for the message */
+    bool awaited;         /* as in `struct credentials` */
 };
 
 typedef int credential_source(struct search *search, struct credentials *ret_credentials,
@@ -38,12 +39,6 @@ int sources_search(struct wire *wire, const struct endpoint *endpoint, credentia
 int search_note_miss(struct search *search, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Reads a token, which its issuer replaces from time to time. The caller frees it. */
-int search_read_token(const char *path, char **ret_token, struct error *error);
-
-/* Fails for an answer that is no success. `reason` may be NULL. */
-int search_fail_for_status(int status, const char *reason, struct error *error);
-
 /* Returns the time by the clock of the server that has answered, else by ours. */
 int64_t search_server_time(const struct wire_answer *answer);
 
@@ -54,15 +49,19 @@ int search_parse_keys(const char *text, int64_t now, struct credentials *ret_cre
 /* services.c: EKS Pod Identity and ECS; EC2; Google Compute Engine and GKE. */
 credential_source source_container, source_instance, source_google;
 
-/* process.c */
-int source_process(const char *command, struct credentials *ret_credentials, struct error *error);
+/* process.c: the credential_process of a profile. */
+int source_process(struct search *search, const char *profile, struct credentials *ret_credentials,
+                   struct error *error);
+
+/* For the monitor, with the name of a profile: its web identity, and the output of its process. */
+monitor_service serve_profile_token, serve_profile_process;
 
 /* sts.c. All but `arn` may be NULL. */
 struct role {
     const char *arn, *session_name, *external_id, *seconds;
 };
 
-int source_web_identity(struct search *search, const struct role *role, const char *token_file,
+int source_web_identity(struct search *search, const struct role *role, const char *token,
                         struct credentials *ret_credentials, struct error *error);
 int source_assumed_role(struct search *search, const struct role *role,
                         const struct credentials *base, struct credentials *ret_credentials,

@@ -6,11 +6,11 @@
 #include <time.h>
 
 #include "base/basic/cleanup.h"
-#include "programs/transfer/s3/refusal.h"
+#include "programs/transfer/bucket/refusal.h"
+#include "programs/transfer/bucket/values.h"
+#include "programs/transfer/bucket/xml.h"
 #include "programs/transfer/s3/signature.h"
 #include "programs/transfer/s3/sources.h"
-#include "programs/transfer/s3/values.h"
-#include "programs/transfer/s3/xml.h"
 #include "programs/transfer/url.h"
 
 struct sts_call {
@@ -59,9 +59,13 @@ static int post_form(struct search *search, struct sts_call *call, int64_t date,
     struct signature_input input = {"POST",       "/",   "",   sha256_of(form, strlen(form)),
                                     region->name, "sts", date, false};
     struct wire_request request = {.method = "POST", .body = form, .length = strlen(form)};
+    /* In GovCloud the usual endpoint is the one for FIPS. */
+    const bool fips =
+        profiles_want_fips(&search->profiles) && !text_starts_with(region->name, "us-gov-");
 
     if (!address)
-        address = text_format("https://sts.%s.%s", region->name, region_domain(region));
+        address = text_format("https://sts%s.%s.%s", fips ? "-fips" : "", region->name,
+                              region_domain(region));
     if (!url_parse(address, &server))
         return error_set(error, "store-credentials", EINVAL,
                          "The endpoint of STS must have the form https://HOST[:PORT]");
@@ -91,7 +95,7 @@ static int report_sts_refusal(const struct sts_call *call, const struct wire_ans
     /* These come with status 400, and pass. */
     if (text_equal(code, "Throttling") || text_equal(code, "IDPCommunicationError"))
         return error_set(error, "store-throttled", EAGAIN, "STS answers with %s", reason);
-    return search_fail_for_status(answer->status, code ? reason : NULL, error);
+    return refusal_of_service(answer->status, code ? reason : NULL, error);
 }
 
 static int parse_role_keys(const struct sts_call *call, const struct wire_answer *answer,
@@ -135,15 +139,13 @@ static int call_sts(struct search *search, struct sts_call *call,
                                 : report_sts_refusal(call, &answer, error);
 }
 
-int source_web_identity(struct search *search, const struct role *role, const char *token_file,
+int source_web_identity(struct search *search, const struct role *role, const char *token,
                         struct credentials *ret_credentials, struct error *error)
 {
-    struct sts_call call = {.action = "AssumeRoleWithWebIdentity", .role = role};
-    CLEANUP(free_ptr) char *token = NULL;
-    int r = search_read_token(token_file, &token, error);
+    struct sts_call call = {
+        .action = "AssumeRoleWithWebIdentity", .role = role, .web_token = token};
 
-    call.web_token = token;
-    return r < 0 ? r : call_sts(search, &call, ret_credentials, error);
+    return call_sts(search, &call, ret_credentials, error);
 }
 
 int source_assumed_role(struct search *search, const struct role *role,

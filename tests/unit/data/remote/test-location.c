@@ -24,9 +24,10 @@ static void expect_parts(const char *text, const struct example *example)
     if (location_parse(text, &location, &error) < 0)
         fail_msg("%s", error.message);
     assert_string_equal(location.url, example->url ? example->url : example->text);
-    assert_int_equal(location.kind, example->bucket ? LOCATION_S3
-                                    : example->host ? LOCATION_OCI
-                                                    : LOCATION_FOLDER);
+    assert_int_equal(location.kind, text_starts_with(location.url, "az:") ? LOCATION_AZURE
+                                    : example->bucket                     ? LOCATION_S3
+                                    : example->host                       ? LOCATION_OCI
+                                                                          : LOCATION_FOLDER);
     assert_true(text_equal(location.host, example->host));
     assert_true(text_equal(location.bucket, example->bucket));
     assert_string_equal(location.path, example->path);
@@ -70,6 +71,9 @@ static void test_valid_urls(void **state)
         {"s3://[::1]:9000/b", NULL, "[::1]:9000", "b", ""},
         {"s3://ceph.example/tenant:b/..a", NULL, "ceph.example", "tenant:b", "..a"},
         {"s3://s3.eu-west-1.amazonaws.com/b", NULL, "s3.eu-west-1.amazonaws.com", "b", ""},
+        {"az://box", NULL, NULL, "box", ""},
+        {"AZ://Me.blob.core.windows.net/a-1//b c/", "az://me.blob.core.windows.net/a-1/b c",
+         "me.blob.core.windows.net", "a-1", "b c"},
         {"oci://registry/a", NULL, "registry", NULL, "a"},
         {"OCI://Reg.Example:5000//a.b/c__d--e/", "oci://reg.example:5000/a.b/c__d--e",
          "reg.example:5000", NULL, "a.b/c__d--e"},
@@ -123,6 +127,12 @@ static void test_invalid_urls(void **state)
         {"s3://key:hunter2@host/b", "password"},
         {"s3://key:hunter2/hunter2@host/b", "password"},
         {"s3://key:12/hunter2@host/b", "name of a bucket"},
+        {"az://", "no container"},
+        {"az://me.blob.core.windows.net/", "no container"},
+        {"az://me.dfs.core.windows.net/box", "ACCOUNT.blob."},
+        {"az://a--b", "name of a container"},
+        {"az://box/../a", "'..'"},
+        {"az://box/a?sv=1&sig=hunter2", "AZURE_STORAGE_SAS_TOKEN"},
         {"oci://me:hunter2@host/b", "password"},
         {"oci:///a", "no registry"},
         {"oci://registry/", "no repository"},

@@ -64,6 +64,9 @@ static void test_refused(void **state)
     expect_refusal("file:///a%g0", "store-url", "a%g0");
     expect_refusal("file:///a%00b", "store-url", "a%00b");
     expect_refusal("minio:9000/bucket", "store-url", "s3://");
+    expect_refusal("me.blob.core.windows.net/box?sig=1", "store-url", "az://");
+    expect_refusal("AccountName=me;AccountKey=a2V5", "store-url",
+                   "AZURE_STORAGE_CONNECTION_STRING");
     expect_refusal("s3:/bucket", "store-url", "s3://");
     expect_refusal(" s3://bucket", "store-url", "s3://");
     expect_refusal("ftp://server/prefix", "store-scheme", "'ftp://'");

@@ -438,6 +438,7 @@ static void test_removal_from_object_store(void **state)
     bench->settings.s3_url = (char *)"s3://b/p";
     bench->settings.cleanup_namespace = (char *)"home";
     bench->settings.cleanup_container = (char *)"{\"env\": [{\"name\": \"AWS_REGION\"}]}";
+    bench->settings.cleanup_pod = (char *)"{\"labels\": {\"identity\": \"true\"}}";
     knows(bench, &kube_jobs, JOB, NULL);
     knows(bench, &kube_jobs, cleanup, NULL);
     expect_plan(bench, "create jobs/checkpoint-cleanup-u1");
@@ -449,6 +450,8 @@ static void test_removal_from_object_store(void **state)
                         "s3://b/p/n");
     assert_int_equal(json_array_size(kube_get(container, "env")), 2);
     assert_null(kube_get(job, "spec", "template", "spec", "volumes"));
+    assert_null(kube_get(job, "spec", "template", "spec", "labels"));
+    assert_string_equal(kube_label(kube_get(job, "spec", "template"), "identity"), "true");
     /* Such an id gets no Job. */
     (void)json_object_set_new(kube_get(bench->object, "status"), "checkpointID",
                               json_string("$(AWS_REGION)"));

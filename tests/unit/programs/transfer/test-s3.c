@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "programs/transfer/bucket/listing.h"
 #include "programs/transfer/s3/endpoint.h"
-#include "programs/transfer/s3/listing.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
@@ -178,7 +178,8 @@ static void test_malformed_profiles_are_not_quoted(void **state)
 
 static int parse_page(const char *text, size_t length, struct buffer *lines, char **ret_token)
 {
-    return listing_parse_page((struct xml){text, text + length}, "a +&/", lines, ret_token, NULL);
+    return listing_parse_page(&s3_listing, (struct xml){text, text + length}, "a +&/", lines,
+                              ret_token, NULL);
 }
 
 static void test_listings_in_all_encodings(void **state)
@@ -224,6 +225,28 @@ static void test_doubtful_listings_fail(void **state)
     }
 }
 
+static void test_listing_of_azure(void **state)
+{
+    static const char page[] =
+        "\xef\xbb\xbf<?xml?><EnumerationResults ContainerName='c'><Prefix>a&amp;/</Prefix><Blobs>"
+        "<Blob><Name>a&amp;/1</Name><Properties><Content-Length>5</Content-Length>"
+        "<Last-Modified>Thu, 01 Jan 1970 00:01:40 GMT</Last-Modified><Content-MD5 /></Properties>"
+        "<OrMetadata /></Blob></Blobs><NextMarker>2!a</NextMarker></EnumerationResults>";
+    const char *end = page + strlen(page);
+    CLEANUP(buffer_done) struct buffer lines = BUFFER_INIT(1000);
+    CLEANUP(free_ptr) char *marker = NULL;
+
+    (void)state;
+    assert_int_equal(
+        listing_parse_page(&azure_listing, (struct xml){page, end}, "a&/", &lines, &marker, NULL),
+        0);
+    assert_string_equal(lines.data, "1 5 100\n");
+    assert_string_equal(marker, "2!a");
+    while (end-- > page + 1)
+        assert_true(listing_parse_page(&azure_listing, (struct xml){page, end}, "a&/", &lines,
+                                       &marker, NULL) < 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -234,6 +257,7 @@ int main(void)
         cmocka_unit_test(test_malformed_profiles_are_not_quoted),
         cmocka_unit_test(test_listings_in_all_encodings),
         cmocka_unit_test(test_doubtful_listings_fail),
+        cmocka_unit_test(test_listing_of_azure),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -126,7 +126,7 @@ static int misbehave(struct attempt *attempt, const char *name, struct error *er
         return error_set(error, "store-denied", EACCES, "Expired");
     }
     if (text_equal(name, "tomorrow")) {
-        attempt_delay(attempt, 86400);
+        attempt->wire->last.retry_after = 86400;
         return error_set(error, "store-throttled", EBUSY, "Come back tomorrow");
     }
     if (text_equal(name, "break") && attempt->length > 300000) {
@@ -179,7 +179,7 @@ static int perform_script(struct backend *backend, struct attempt *attempt, stru
 
 static int make_backend(const char *url, struct backend **ret_backend, struct error *error)
 {
-    static struct backend backend = {.perform = perform_script};
+    static struct backend backend = {.perform = perform_script, .is_remote = true};
 
     if (text_equal(url, "broken"))
         return error_set(error, "store-credentials", EINVAL, "The file is malformed");
@@ -219,7 +219,7 @@ static int lie(const char *how)
 
 int main(int argc, char **argv)
 {
-    if (argc != 2 || isolate_transfer(CONTROL_FD, false, NULL) < 0)
+    if (argc != 2 || text_equal(argv[1], MONITOR_ARGUMENT) || isolate_process(NULL) < 0)
         return 1;
     if (text_starts_with(argv[1], "lie:"))
         _exit(lie(argv[1] + 4));

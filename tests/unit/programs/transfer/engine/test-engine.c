@@ -487,7 +487,8 @@ static void test_the_child_has_no_rights_to_spare(void **state)
     path = text_format("/proc/%d/status", transfer->child);
     assert_int_equal(file_read(AT_FDCWD, path, MIB, &status, &length), 0);
     assert_non_null(strstr(status, "NoNewPrivs:\t1"));
-    assert_in_range(strtoull(strstr(status, "CapPrm:") + 7, NULL, 16), 0, 4);
+    assert_non_null(strstr(status, "CapPrm:\t0000000000000000"));
+    assert_null(strstr(status, "Uid:\t0\t"));
 }
 
 static void test_a_killed_child(void **state)

@@ -151,7 +151,9 @@ static int set_up(void **state)
     connections[0] = connections[1] = silent_requests = 0;
     dns_answer[0] = server_addresses[0];
     dns_answer[1] = dns_answer[2] = NULL;
-    if (network_new(&(struct transfer_settings){0, 1, UINT64_C(600000000)}, &network, NULL) < 0)
+    if (network_new(
+            &(struct transfer_settings){.connections = 1, .timeout_usec = UINT64_C(600000000)},
+            &network, NULL) < 0)
         return -1;
     wire = wire_new(network);
     return 0;

@@ -97,10 +97,9 @@ void attempt_saw_date(struct attempt *attempt, int64_t date)
     (void)date;
 }
 
-void attempt_delay(struct attempt *attempt, unsigned seconds)
+void attempt_retry(struct attempt *attempt)
 {
     (void)attempt;
-    (void)seconds;
 }
 
 void attempt_repeat(struct attempt *attempt)

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/credentials.h"
+#include "programs/transfer/bucket/credentials.h"
 
+#include <openssl/hmac.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/log.h"
 #include "base/basic/text.h"
 #include "base/http/printable.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/values.h"
 
 enum { MESSAGE_MAXIMUM = 500, LIFETIME_IF_OVERDUE = 10 };
 
@@ -32,6 +34,7 @@ struct credentials credentials_copy(const struct credentials *credentials)
         .source = text_copy_or_null(credentials->source),
         .lifetime = credentials->lifetime,
         .generation = credentials->generation,
+        .awaited = credentials->awaited,
     };
 }
 
@@ -70,6 +73,18 @@ char *credentials_hide(const struct credentials *credentials, const char *other_
         text += hidden ? hidden : 1;
     }
     return printable_copy(shown, (size_t)(end - shown), MESSAGE_MAXIMUM);
+}
+
+struct sha256 credentials_hmac(const void *key, size_t key_length, const char *text)
+{
+    struct sha256 result;
+
+    if (!HMAC(EVP_sha256(), key, (int)key_length, (const unsigned char *)text, strlen(text),
+              result.bytes, NULL)) {
+        log_warning("libcrypto can't calculate an HMAC");
+        abort();
+    }
+    return result;
 }
 
 void credentials_done(struct credentials *credentials)

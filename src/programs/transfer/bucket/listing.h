@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A page of the answer to ListObjectsV2. The input is not trusted. */
+/* A page of the answer to ListObjectsV2 of S3, or to List Blobs of Azure. The input is not trusted.
+ */
 #pragma once
 
 #include "base/basic/error.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/xml.h"
+#include "programs/transfer/bucket/xml.h"
+
+extern const struct listing_format s3_listing, azure_listing;
 
 /*
  * Appends a line "NAME BYTES DATE" to `lines` for each key FOLDER/NAME; `folder` ends in its slash.
@@ -14,5 +17,5 @@
  * What it does not understand is "store-answer": if a tag were missing from a listing, the objects
  * that it needs would be collected.
  */
-int listing_parse_page(struct xml document, const char *folder, struct buffer *lines,
-                       char **ret_token, struct error *error);
+int listing_parse_page(const struct listing_format *format, struct xml document, const char *folder,
+                       struct buffer *lines, char **ret_token, struct error *error);

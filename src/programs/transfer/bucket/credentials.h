@@ -3,15 +3,19 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
+
+#include "data/copy/sha256.h"
 
 struct credentials {
     char *key_id, *secret;
-    char *session_token; /* of temporary keys */
-    char *bearer;        /* instead of keys, for Google */
+    char *session_token; /* of temporary keys, or a SAS of Azure */
+    char *bearer;        /* instead of keys, for Google and Azure */
     char *source;        /* for messages: where they come from, or where none were found */
     int64_t lifetime;    /* seconds from when they were issued; 0: no end is known */
     unsigned generation; /* counts the changes within a keyring */
+    bool awaited;        /* there are none, but a service that gives some may be starting */
 };
 
 #define CREDENTIALS_INIT ((struct credentials){0})
@@ -30,5 +34,8 @@ bool credentials_set_expiry(struct credentials *credentials, const char *expiry,
  * credentials and of `other_secret`, which may be NULL. The caller frees it. */
 char *credentials_hide(const struct credentials *credentials, const char *other_secret,
                        const char *text);
+
+/* Returns the HMAC-SHA256 of a text. */
+struct sha256 credentials_hmac(const void *key, size_t key_length, const char *text);
 
 void credentials_done(struct credentials *credentials);

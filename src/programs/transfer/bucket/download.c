@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/download.h"
+#include "programs/transfer/bucket/download.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/values.h"
 
 struct download {
     struct attempt *attempt;
@@ -76,7 +76,7 @@ static bool receive_range(void *context, const struct wire_answer *answer, const
 
 static const struct bucket_request *request_missing_bytes(struct download *download)
 {
-    (void)snprintf(download->range, sizeof download->range, "range: bytes=%" PRIu64 "-%" PRIu64,
+    (void)snprintf(download->range, sizeof download->range, "bytes=%" PRIu64 "-%" PRIu64,
                    download->next, download->end - 1);
     download->begun = false;
     error_done(&download->problem);
@@ -107,8 +107,9 @@ static int download_from_mirror(struct bucket *bucket, struct mirror *mirror,
     for (bool sign = mirror->needs_signature;; sign = true) {
         CLEANUP(wire_answer_done) struct wire_answer answer = WIRE_ANSWER_INIT;
         CLEANUP(error_done) struct error failure = ERROR_INIT;
-        int r = bucket_send_to_mirror(bucket, download->attempt, request_missing_bytes(download),
-                                      mirror->url, sign, &answer, &failure);
+        int r =
+            bucket->ops->send_to_mirror(bucket, download->attempt, request_missing_bytes(download),
+                                        mirror->url, sign, &answer, &failure);
 
         if (r == 0 && !sign && (answer.status == 401 || answer.status == 403)) {
             mirror->needs_signature = true;
@@ -134,7 +135,7 @@ int download_range(struct bucket *bucket, struct mirrors *mirrors, struct attemp
     download.request = (struct bucket_request){
         .wire = {.method = "GET", .receive = receive_range, .context = &download},
         .key = key,
-        .headers = {download.range},
+        .range = download.range,
     };
     for (size_t i = 0; i < mirrors->count && !attempt->fresh; i++) {
         if (mirror_is_skipped(&mirrors->list[i]))
@@ -148,6 +149,6 @@ int download_range(struct bucket *bucket, struct mirrors *mirrors, struct attemp
         /* Silent mirrors must not use up the time that the origin has. */
         (void)attempt_wait(attempt, attempt->failures == 0);
     }
-    r = bucket_send(bucket, attempt, request_missing_bytes(&download), &answer, &failure);
+    r = bucket->ops->send(bucket, attempt, request_missing_bytes(&download), &answer, &failure);
     return judge_download(&download, r, &failure, error);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the XML of S3 and STS: elements and their text. Attributes are skipped, and a document
- * can't define entities. The input is not trusted.
+ * Reads the XML of S3, STS and Azure: elements and their text. Attributes are skipped, and a
+ * document can't define entities. The input is not trusted.
  */
 #pragma once
 

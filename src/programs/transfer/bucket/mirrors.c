@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/mirrors.h"
+#include "programs/transfer/bucket/mirrors.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -10,8 +10,8 @@
 #include "base/basic/clock.h"
 #include "base/basic/log.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/url.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/url.h"
+#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/wire.h"
 
 enum { SKIP_SECONDS = 30 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/xml.h"
+#include "programs/transfer/bucket/xml.h"
 
 #include <stdint.h>
 #include <string.h>

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/refusal.h"
+#include "programs/transfer/bucket/refusal.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
+#include "programs/transfer/bucket/values.h"
 
-/* The codes of S3 for which the status alone would mislead. */
+/* The codes for which the status alone would mislead. */
 static const struct {
     const char *theirs, *ours;
     bool blames_credentials;
@@ -35,6 +37,22 @@ static const struct {
     {"InternalError", "store-server"},
     {"InvalidObjectState", "store-refused"},
     {"QuotaExceeded", "store-refused"},
+    /* Azure */
+    {"BlobNotFound", "store-not-found"},
+    {"ContainerNotFound", "store-bucket"},
+    {"ContainerBeingDeleted", "store-bucket"},
+    {"InvalidResourceName", "store-bucket"},
+    {"ResourceNotFound", "store-denied"}, /* its answer to strangers */
+    {"PublicAccessNotPermitted", "store-denied"},
+    {"AuthenticationFailed", "store-denied", true},
+    {"BlobAlreadyExists", "store-tag-exists"},
+    {"Md5Mismatch", "store-answer"},
+    {"OperationTimedOut", "store-timeout"},
+    {"BlobArchived", "store-refused"},
+    {"BlobImmutableDueToPolicy", "store-refused"},
+    {"BlobImmutableDueToLegalHold", "store-refused"},
+    {"LeaseIdMissing", "store-refused"},
+    {"SnapshotsPresent", "store-refused"},
 };
 
 enum { MEANING_COUNT = sizeof meanings / sizeof *meanings };
@@ -70,6 +88,21 @@ bool refusal_blames_credentials(const struct refusal *refusal)
 bool refusal_blames_condition(const struct refusal *refusal)
 {
     return refusal->status == 501 || text_equal(refusal->code, "NotImplemented");
+}
+
+bool refusal_corrects_clock(const struct refusal *refusal, const struct wire_answer *answer,
+                            int64_t *offset)
+{
+    int64_t date;
+
+    /* Servers have several codes for a wrong time. The header Date may be that of a proxy. */
+    if (refusal->status < 400 || refusal->status > 403 ||
+        (!value_to_iso_date(refusal->server_time, &date) &&
+         !value_to_http_date(wire_header(answer, "Date"), &date)) ||
+        llabs(date - time(NULL) - *offset) <= CLOCK_SKEW_TOLERATED)
+        return false;
+    *offset = date - time(NULL);
+    return true;
 }
 
 static const char *code_of_status(const struct refusal *refusal)
@@ -123,7 +156,7 @@ int refusal_report(const struct refusal *refusal, const struct credentials *cred
     const char *code = i < MEANING_COUNT ? meanings[i].ours : code_of_status(refusal);
     CLEANUP(free_ptr)
     char *text =
-        text_format("%s%s%s", refusal->code ? refusal->code : "no code of S3",
+        text_format("%s%s%s", refusal->code ? refusal->code : "no code",
                     refusal->message ? ": " : "", refusal->message ? refusal->message : "");
     CLEANUP(free_ptr) char *reason = credentials_hide(credentials, signature, text);
     CLEANUP(free_ptr)
@@ -136,6 +169,15 @@ int refusal_report(const struct refusal *refusal, const struct credentials *cred
     if (text_equal(code, "store-tag-exists"))
         return error_set(error, code, EEXIST, "%s", answer);
     return error_set(error, code, EIO, "%s", answer);
+}
+
+int refusal_of_service(int status, const char *reason, struct error *error)
+{
+    const char *code = status >= 500 ? "store-server" : "store-credentials";
+
+    return error_set(error, status == 429 ? "store-throttled" : code, EACCES,
+                     "The service answers with status %d%s%s", status, reason ? ", " : "",
+                     reason ? reason : "");
 }
 
 void refusal_done(struct refusal *refusal)

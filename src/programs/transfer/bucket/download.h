@@ -3,8 +3,8 @@
 #pragma once
 
 #include "programs/transfer/backend.h"
-#include "programs/transfer/s3/bucket.h"
-#include "programs/transfer/s3/mirrors.h"
+#include "programs/transfer/bucket/bucket.h"
+#include "programs/transfer/bucket/mirrors.h"
 
 int download_range(struct bucket *bucket, struct mirrors *mirrors, struct attempt *attempt,
                    const char *key, struct error *error);

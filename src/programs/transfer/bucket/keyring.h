@@ -7,13 +7,15 @@
 
 #include "base/basic/error.h"
 #include "programs/transfer/backend.h"
-#include "programs/transfer/s3/credentials.h"
-#include "programs/transfer/s3/endpoint.h"
+#include "programs/transfer/bucket/credentials.h"
 
 struct keyring;
 
-/* `endpoint` has to stay valid. */
-struct keyring *keyring_new(const struct endpoint *endpoint);
+/* Returns 0 and credentials, which may be anonymous. One thread calls it at a time. */
+typedef int keyring_source(void *context, struct wire *wire, struct credentials *ret_credentials,
+                           struct error *error);
+
+struct keyring *keyring_new(keyring_source *source, void *context);
 
 /* `keyring` may be NULL. */
 void keyring_free(struct keyring *keyring);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/url.h"
+#include "programs/transfer/bucket/url.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "programs/transfer/s3/values.h"
+#include "programs/transfer/bucket/values.h"
 
 static size_t host_name_length(const char *host)
 {

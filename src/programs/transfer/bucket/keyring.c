@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/s3/keyring.h"
+#include "programs/transfer/bucket/keyring.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -9,7 +9,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
 #include "base/basic/log.h"
-#include "programs/transfer/s3/sources.h"
+#include "base/basic/text.h"
 
 /* In seconds. */
 enum {
@@ -25,8 +25,8 @@ enum { SERVICE_FAILURES_MAXIMUM = 5 };
 enum { WAIT_STEP_USEC = 100000 };
 
 struct keyring {
-    const struct endpoint *endpoint;
-    credential_source *source; /* belongs to the thread that renews */
+    keyring_source *source;
+    void *context;
 
     pthread_mutex_t lock; /* for the rest */
     pthread_cond_t renewed;
@@ -42,11 +42,12 @@ static int64_t seconds_now(void)
     return (int64_t)(clock_now_usec() / 1000000);
 }
 
-struct keyring *keyring_new(const struct endpoint *endpoint)
+struct keyring *keyring_new(keyring_source *source, void *context)
 {
     struct keyring *keyring = allocate(sizeof *keyring);
 
-    keyring->endpoint = endpoint;
+    keyring->source = source;
+    keyring->context = context;
     (void)pthread_mutex_init(&keyring->lock, NULL);
     (void)pthread_cond_init(&keyring->renewed, NULL);
     return keyring;
@@ -86,7 +87,7 @@ static int renew_credentials(struct keyring *keyring, struct wire *wire, struct 
 
     keyring->renewing = true;
     (void)pthread_mutex_unlock(&keyring->lock);
-    r = sources_search(wire, keyring->endpoint, &keyring->source, &found, &failure);
+    r = keyring->source(keyring->context, wire, &found, &failure);
     (void)pthread_mutex_lock(&keyring->lock);
     keyring->renewing = false;
     (void)pthread_cond_broadcast(&keyring->renewed);
