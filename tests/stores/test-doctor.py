@@ -68,7 +68,7 @@ def test_registry_keeps_the_same_blobs(folder, registry):
 def test_weaknesses_of_a_server(folder, minio):
     (folder / "file").touch()
     with Link(minio, skew=3600) as link:
-        link.inject("no-ranges", kind="object")
+        link.inject("no-ranges", method="GET")
         link.inject("no-conditions", kind="tag")
         examination = Examination(folder, minio.store(via=link), STASIS_CACHE=f"{folder}/file")
     examination.has({"store-ranges": "warning", "store-clock": "warning", "store-exclusive": "note",

@@ -207,7 +207,7 @@ def test_rotation_moves_no_object(user, request, kind):
         equal(link.seen("PUT"), [])
         equal(user.results(*rewrap), ["rewrapped"])
         equal(user.results(*rewrap), ["current"])
-        named = {request.digest for request in link.seen(kind="object")}
+        named = {request.digest for request in link.seen() if request.digest}
         equal([layer for layer in layers if layer["digest"].removeprefix("sha256:") in named], [])
         equal((store.tags(), store.document("run.v1")["layers"]), (["run.v1"], layers))
         user.withdraw()

@@ -27,7 +27,7 @@ def packs_sent(link):
 
 def keep_packs_back(link):
     """The packer never learns whether the store has them."""
-    link.inject("slow-down", kind="object", when=lambda request: request.method != "PUT")
+    link.inject("slow-down", kind="presence")
 
 
 def stop_at(machine, store, point, *options):

@@ -75,7 +75,7 @@ def test_list_asks_side_by_side(machine, make, server, link):
     link.forget()
     equal(machine.snapshots(), {f"w@{number}": "complete" for number in range(1, 41)})
     check(not together.broken, "the tags were read one after the other")
-    equal(len({(request.method, request.digest) for request in link.seen(kind="object")}), 3)
+    equal(len({(request.kind, request.digest) for request in link.seen() if request.digest}), 3)
 
 
 def test_a_missing_pack(machine, make, store):
