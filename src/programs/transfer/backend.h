@@ -61,7 +61,7 @@ struct backend {
     int (*perform)(struct backend *backend, struct attempt *attempt, struct error *error);
     void (*free)(struct backend *backend);
 
-    /* It uses the network, and after its creation no file (monitor.h). */
+    /* It uses the network, and after its creation no file (privsep.h). */
     bool is_remote;
     char *authority_file; /* with further certificates, from its own settings; may be NULL */
 };

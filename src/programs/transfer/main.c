@@ -13,13 +13,13 @@
 #include "data/remote/protocol.h"
 #include "programs/transfer/bucket/token-file.h"
 #include "programs/transfer/isolation.h"
-#include "programs/transfer/monitor.h"
 #include "programs/transfer/oci/login-search.h"
+#include "programs/transfer/privsep.h"
 #include "programs/transfer/s3/sources.h"
 #include "programs/transfer/service.h"
 #include "programs/transfer/variables.h"
 
-static monitor_service *const services[] = {serve_profile_file,    serve_profile_token,
+static privsep_service *const services[] = {serve_profile_file,    serve_profile_token,
                                             serve_profile_process, serve_variable_token,
                                             serve_registry_login,  NULL};
 
@@ -44,7 +44,7 @@ static int backend_for_url(const char *url, struct backend **ret_backend, struct
     if (r < 0)
         return r;
     (void)fd_set_inherited(MONITOR_FD, false);
-    monitor_connect(MONITOR_FD, services);
+    privsep_connect(MONITOR_FD, services);
     return 0;
 }
 
@@ -55,7 +55,7 @@ static int run_monitor(struct error *error)
     (void)prctl(PR_SET_NAME, "stasis-monitor");
     /* The other process reports a failure, and then asks nothing. */
     if (r == 0 && variables_load(NULL) == 0)
-        monitor_run(CONTROL_FD, services);
+        privsep_run(CONTROL_FD, services);
     return r;
 }
 

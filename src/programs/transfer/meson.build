@@ -1,7 +1,7 @@
 # This program always needs libcurl, so it does not load it on demand as the others do.
 wire_dependencies = [transfer, curl_shared, dependency('libcurl', version: '>=7.85'), dependency('libssl'),
   jansson, threads]
-wire_lib = static_library('wire', 'addresses.c', 'credential-program.c', 'monitor.c', 'network.c', 'presence.c',
+wire_lib = static_library('wire', 'addresses.c', 'credential-program.c', 'network.c', 'presence.c', 'privsep.c',
   'pump.c', 'route.c', 'segments.c', 'settings.c', 'trace.c', 'trust.c', 'url.c', 'watch.c',
   'wire.c', 'wire-data.c', 'wire-options.c',
   include_directories: source_dir, dependencies: wire_dependencies)

@@ -42,8 +42,8 @@ int serve_variable_token(const char *argument, struct buffer *answer, struct err
 int token_of_variable(const struct wire *wire, const char *variable, char **ret_token,
                       struct error *error)
 {
-    CLEANUP(buffer_done) struct buffer token = MONITOR_ANSWER_INIT;
-    int r = monitor_ask(wire, serve_variable_token, variable, &token, error);
+    CLEANUP(buffer_done) struct buffer token = PRIVSEP_ANSWER_INIT;
+    int r = privsep_ask(wire, serve_variable_token, variable, &token, error);
 
     if (r == 0)
         *ret_token = STEAL_PTR(token.data);

@@ -2,7 +2,7 @@
 /* A file with the token of a pod, which its issuer replaces from time to time. */
 #pragma once
 
-#include "programs/transfer/monitor.h"
+#include "programs/transfer/privsep.h"
 
 /* Reads the file that one of the variables for tokens names. The caller frees the token.
  * "store-credentials". */
@@ -10,5 +10,5 @@ int token_of_variable(const struct wire *wire, const char *variable, char **ret_
                       struct error *error);
 
 /* For the monitor. */
-monitor_service serve_variable_token;
+privsep_service serve_variable_token;
 int token_file_read(const char *path, struct buffer *token, struct error *error);

@@ -15,9 +15,9 @@
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "programs/transfer/credential-program.h"
-#include "programs/transfer/monitor.h"
 #include "programs/transfer/oci/endpoints.h"
 #include "programs/transfer/oci/waiting.h"
+#include "programs/transfer/privsep.h"
 
 enum { HELPER_SECONDS = 30, OUTPUT_MAXIMUM = 1 << 20 };
 
@@ -84,7 +84,7 @@ static int await_login_helper(struct helper_run *run, struct error *error)
     int r;
 
     while ((r = follow_login_helper(run)) == 0) {
-        if (!monitor_is_awaited())
+        if (!privsep_is_awaited())
             return -ECANCELED;
         if (clock_seconds_since(start) > HELPER_SECONDS)
             return error_set(error, "store-credentials", ETIMEDOUT, "%s did not answer within %d s",

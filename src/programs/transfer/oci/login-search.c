@@ -131,10 +131,10 @@ static void unpack_login(const struct buffer *answer, struct login *login)
 int login_find(struct attempt *attempt, const char *host, const char *repository,
                struct login *ret_login, struct error *error)
 {
-    CLEANUP(buffer_done) struct buffer answer = MONITOR_ANSWER_INIT;
+    CLEANUP(buffer_done) struct buffer answer = PRIVSEP_ANSWER_INIT;
     CLEANUP(free_ptr) char *name = text_format("%s/%s", host, repository);
     CLEANUP(login_done) struct login login = LOGIN_INIT;
-    int r = monitor_ask(attempt->wire, serve_registry_login, name, &answer, error);
+    int r = privsep_ask(attempt->wire, serve_registry_login, name, &answer, error);
 
     if (r < 0)
         return r;

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "programs/transfer/backend.h"
-#include "programs/transfer/monitor.h"
 #include "programs/transfer/oci/login.h"
+#include "programs/transfer/privsep.h"
 
 /* Reads the files anew, and may run a credential helper. Finding no login is a success.
  * "store-credentials", or -ECANCELED. */
@@ -13,4 +13,4 @@ int login_find(struct attempt *attempt, const char *host, const char *repository
 
 /* For the monitor: the login of the files and their helpers for HOST/REPOSITORY. Each member
  * is "+TEXT" or "-", and a zero byte. */
-monitor_service serve_registry_login;
+privsep_service serve_registry_login;

@@ -98,8 +98,8 @@ int serve_profile_process(const char *argument, struct buffer *answer, struct er
 int source_process(struct search *search, const char *profile, struct credentials *ret_credentials,
                    struct error *error)
 {
-    CLEANUP(buffer_done) struct buffer output = MONITOR_ANSWER_INIT;
-    int r = monitor_ask(search->wire, serve_profile_process, profile, &output, error);
+    CLEANUP(buffer_done) struct buffer output = PRIVSEP_ANSWER_INIT;
+    int r = privsep_ask(search->wire, serve_profile_process, profile, &output, error);
 
     if (r < 0)
         return r;

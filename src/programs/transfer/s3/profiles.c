@@ -184,9 +184,9 @@ int serve_profile_file(const char *argument, struct buffer *answer, struct error
 static int load_profile_file(struct profiles *profiles, const char *path, bool is_config,
                              struct error *error)
 {
-    CLEANUP(buffer_done) struct buffer text = MONITOR_ANSWER_INIT;
+    CLEANUP(buffer_done) struct buffer text = PRIVSEP_ANSWER_INIT;
     int r =
-        monitor_ask(NULL, serve_profile_file, is_config ? "config" : "credentials", &text, error);
+        privsep_ask(NULL, serve_profile_file, is_config ? "config" : "credentials", &text, error);
 
     if (r < 0 || text.length == 0)
         return r;

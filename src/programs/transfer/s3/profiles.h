@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "base/basic/error.h"
-#include "programs/transfer/monitor.h"
+#include "programs/transfer/privsep.h"
 
 struct profiles {
     struct profile_entry *entries;
@@ -43,6 +43,6 @@ char *profiles_authority_file(const struct profiles *profiles);
 bool profiles_want_fips(const struct profiles *profiles);
 
 /* For the monitor: the text of the file "config" or "credentials". */
-monitor_service serve_profile_file;
+privsep_service serve_profile_file;
 
 void profiles_done(struct profiles *profiles);

@@ -183,8 +183,8 @@ static int assume_with_profile_token(struct search *search, const char *name,
                                      const struct role *role, struct credentials *ret_credentials,
                                      struct error *error)
 {
-    CLEANUP(buffer_done) struct buffer token = MONITOR_ANSWER_INIT;
-    int r = monitor_ask(search->wire, serve_profile_token, name, &token, error);
+    CLEANUP(buffer_done) struct buffer token = PRIVSEP_ANSWER_INIT;
+    int r = privsep_ask(search->wire, serve_profile_token, name, &token, error);
 
     return r < 0 ? r : source_web_identity(search, role, token.data, ret_credentials, error);
 }

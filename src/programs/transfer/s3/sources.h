@@ -54,7 +54,7 @@ int source_process(struct search *search, const char *profile, struct credential
                    struct error *error);
 
 /* For the monitor, with the name of a profile: its web identity, and the output of its process. */
-monitor_service serve_profile_token, serve_profile_process;
+privsep_service serve_profile_token, serve_profile_process;
 
 /* sts.c. All but `arn` may be NULL. */
 struct role {

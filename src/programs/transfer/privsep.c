@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/monitor.h"
+#include "programs/transfer/privsep.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,18 +24,18 @@ struct question {
     char argument[ARGUMENT_MAXIMUM];
 };
 
-static int monitor_socket = -1;
-static monitor_service *const *monitor_services;
+static int privsep_socket = -1;
+static privsep_service *const *privsep_services;
 
 /* In a child of the monitor: the socket of its question. */
 static int asker = -1;
 
 /* --- the side that asks --- */
 
-void monitor_connect(int socket, monitor_service *const *services)
+void privsep_connect(int socket, privsep_service *const *services)
 {
-    monitor_socket = socket;
-    monitor_services = services;
+    privsep_socket = socket;
+    privsep_services = services;
 }
 
 static int report_monitor(int number, struct error *error)
@@ -80,38 +80,38 @@ static int await_monitor(const struct wire *wire, int socket, struct buffer *ans
     return r < 0 ? report_monitor(r, error) : 0;
 }
 
-int monitor_ask(const struct wire *wire, monitor_service *service, const char *argument,
+int privsep_ask(const struct wire *wire, privsep_service *service, const char *argument,
                 struct buffer *answer, struct error *error)
 {
     CLEANUP(close_fd) int near = -1, far = -1;
     struct question question = {0};
     int r;
 
-    if (monitor_socket < 0)
+    if (privsep_socket < 0)
         return service(argument, answer, error);
     if (strlen(argument) >= sizeof question.argument)
         return error_set(error, "store-credentials", ENAMETOOLONG,
                          "The name of a profile or repository is too long");
-    while (monitor_services[question.service] && monitor_services[question.service] != service)
+    while (privsep_services[question.service] && privsep_services[question.service] != service)
         question.service++;
     memcpy(question.argument, argument, strlen(argument) + 1);
     r = ipc_pair(&near, &far);
     if (r == 0)
-        r = ipc_send(monitor_socket, &question, sizeof question, &far, 1);
+        r = ipc_send(privsep_socket, &question, sizeof question, &far, 1);
     close_fd(&far);
     return r < 0 ? report_monitor(r, error) : await_monitor(wire, near, answer, error);
 }
 
 /* --- the monitor --- */
 
-bool monitor_is_awaited(void)
+bool privsep_is_awaited(void)
 {
     return asker < 0 || fd_wait(asker, POLLIN, 0) == -ETIMEDOUT;
 }
 
-static void answer_question(monitor_service *service, const char *argument)
+static void answer_question(privsep_service *service, const char *argument)
 {
-    CLEANUP(buffer_done) struct buffer answer = MONITOR_ANSWER_INIT;
+    CLEANUP(buffer_done) struct buffer answer = PRIVSEP_ANSWER_INIT;
     CLEANUP(error_done) struct error error = ERROR_INIT;
     CLEANUP(close_fd) int file = memfd_create("answer", MFD_CLOEXEC);
     struct error_packet packet;
@@ -124,7 +124,7 @@ static void answer_question(monitor_service *service, const char *argument)
 }
 
 /* Each question gets a child, so that a slow program delays no other one. */
-void monitor_run(int socket, monitor_service *const *services)
+void privsep_run(int socket, privsep_service *const *services)
 {
     size_t count = 0;
 

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Privilege separation. The process that talks to the network has no rights (isolation.h). What
+ * needs those of the user is done by a second one, the monitor: it reads the files of credentials,
+ * and runs the programs that give some. It does not trust the first, which names settings and never
+ * a path or a command.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "base/basic/error.h"
+#include "base/basic/text.h"
+#include "programs/transfer/wire.h"
+
+/* Runs in a child of the monitor. Returns 0 and fills the empty `answer`, or an error. */
+typedef int privsep_service(const char *argument, struct buffer *answer, struct error *error);
+
+#define PRIVSEP_ANSWER_INIT BUFFER_INIT(8 << 20)
+
+/* Both sides have the same list of services, which ends with NULL. */
+void privsep_connect(int socket, privsep_service *const *services);
+
+/* Serves until the other side closes the socket. */
+void privsep_run(int socket, privsep_service *const *services);
+
+/* Lets the monitor run a service; before privsep_connect(), runs it here. `answer` is
+ * PRIVSEP_ANSWER_INIT. -ECANCELED if `wire`, which may be NULL, is cancelled meanwhile. */
+int privsep_ask(const struct wire *wire, privsep_service *service, const char *argument,
+                struct buffer *answer, struct error *error);
+
+/* For a service that takes long: whether its answer is still wanted. */
+bool privsep_is_awaited(void);
