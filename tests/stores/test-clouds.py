@@ -66,6 +66,7 @@ def test_no_manifest_has_more_than_200_references(registry, folder, count):
     equal(store.tags(), [])
 
 
+@pytest.mark.long
 def test_gc_removes_only_parts_that_nothing_needs(registry, folder):
     with Front(registry, folder) as front:
         store = front.store()

@@ -19,17 +19,18 @@ def run_conformance(store, **variables):
     contains(done.stdout, "[  PASSED  ]")
 
 
-def test_directly(store):
-    run_conformance(store)
+def test_directly(minio):
+    run_conformance(minio.store())
 
 
+@pytest.mark.long
 def test_directly_in_a_folder(folder):
     run_conformance(stores.FolderStore(folder))
 
 
-@pytest.mark.parametrize("name", ["azurite", "ceph"])
+@pytest.mark.parametrize("name", ["azurite", "ceph", "registry", "seaweedfs"])
 @pytest.mark.long
-def test_with_the_servers_of_others(request, name):
+def test_with_other_servers(request, name):
     run_conformance(request.getfixturevalue(name).store())
 
 
