@@ -3,7 +3,7 @@
 # (values.schema.json).
 
 storage:
-  # pvc: a volume. s3, oci: a bucket or a registry, and no volume.
+  # pvc: a volume. s3, az, oci: a bucket or a registry, and no volume.
   type: pvc
   # agentMount: the agent mounts the volume. podMount: pods mount it, the agent goes through them.
   accessMode: agentMount

@@ -160,7 +160,7 @@ def test_keys(tool):
               {"secret": {"secretName": "my-ring", "defaultMode": 0o400, "optional": True}})
         equal([key[0] for key, one in objects.items() if re.search("my-ring|STASIS_KEYS", json.dumps(one))],
               ["DaemonSet"], "objects with the keys")
-    contains(refused(tool, "chrek", "storage.keysSecretRef=my-ring"), "set storage.type to s3 or oci")
+    contains(refused(tool, "chrek", "storage.keysSecretRef=my-ring"), "set storage.type to s3, az or oci")
     contains(refused(tool, "snapshot", *BUCKET, "storage.env[0].name=STASIS_KEYS,storage.env[0].value=/a"),
              "name the Secret with the keys")
 

@@ -15,7 +15,7 @@ const struct option_definition global_options[] = {
      .value = "URL",
      .type = VALUE_TEXT,
      .completion = COMPLETE_DIRECTORY,
-     .help = "Location of the snapshots: a directory, or a packs://, s3://, az:// or oci:// URL",
+     .help = "Where snapshots are: a directory, or a packs://, s3://, az:// or oci:// URL",
      .more = "The default is --root if given, or else $STASIS_STORE, or else the directory of "
              "workloads. Several machines can share a store: the records and logs of workloads "
              "stay in --root. docs/stores.md explains the URLs and credentials of object stores.",
