@@ -114,7 +114,7 @@ static void outdate_listings(struct object_store *store)
 {
     const struct artifact probe = {
         .kind = KIND_PROBE, .token = artifact_token_new(), .date = transfer_date(store->transfer)};
-    CLEANUP(free_ptr) char *name = text_format("_doctor.%s", probe.token.text);
+    CLEANUP(free_ptr) char *name = text_format(PROBE_PREFIX "%s", probe.token.text);
 
     if (tag_write(store, name, &probe, NULL) == 0)
         (void)transfer_delete_tag(store->transfer, name, NULL);

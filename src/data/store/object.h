@@ -28,6 +28,7 @@ int object_store_open(const char *url, const struct store_options *options,
 #define SWEEP_PREFIX "_sweep."
 #define BOARD_PREFIX "_board."
 #define PART_PREFIX "_part."
+#define PROBE_PREFIX "_doctor."
 #define CLAIM_SUFFIX ".claim" /* of an upload that is publishing its version */
 
 /* How long a tag counts after its date, by the server's clock. Its owner stops relying on it well

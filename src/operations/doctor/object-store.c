@@ -6,6 +6,7 @@
 
 #include "base/basic/clock.h"
 #include "base/basic/interrupt.h"
+#include "data/store/object.h"
 #include "operations/doctor/machine.h"
 #include "operations/doctor/probe.h"
 
@@ -43,7 +44,7 @@ static void examine_latency(struct probe *probe)
         uint64_t start = clock_now_usec();
         double seconds;
 
-        if (transfer_get_tag(probe->transfer, "_doctor.none", &document, NULL) != -ENOENT)
+        if (transfer_get_tag(probe->transfer, PROBE_PREFIX "none", &document, NULL) != -ENOENT)
             return;
         seconds = clock_seconds_since(start);
         if (round == 0 || seconds < best)

@@ -27,7 +27,7 @@ static struct probe_tag probe_tag_new(const struct probe *probe)
     const struct artifact artifact = {
         .kind = KIND_PROBE, .token = artifact_token_new(), .date = transfer_date(probe->transfer)};
 
-    return (struct probe_tag){text_format("_doctor.%s", artifact.token.text),
+    return (struct probe_tag){text_format(PROBE_PREFIX "%s", artifact.token.text),
                               artifact_format(&artifact)};
 }
 
@@ -239,22 +239,21 @@ static void write_largest_pack(struct probe *probe)
 static void write_sample(struct probe *probe)
 {
     CLEANUP(error_done) struct error error = ERROR_INIT;
-    const size_t bytes = SAMPLE_BYTES;
-    CLEANUP(free_ptr) uint64_t *data = allocate(bytes);
+    CLEANUP(free_ptr) uint64_t *data = allocate(SAMPLE_BYTES);
     uint64_t start;
     int r;
 
-    fill_sample(probe, data, bytes);
+    fill_sample(probe, data, SAMPLE_BYTES);
     start = clock_now_usec();
     /* An upload that is given up could still arrive, after we have tried to delete it. */
     transfer_set_grace(probe->transfer, 3 * GRACE_SECONDS);
-    r = transfer_put_object(probe->transfer, data, bytes, &probe->sample, &error);
+    r = transfer_put_object(probe->transfer, data, SAMPLE_BYTES, &probe->sample, &error);
     transfer_set_grace(probe->transfer, 0);
     if (r < 0) {
         probe_report(probe, "store-write", FINDING_FAILURE, "Could not write an object", &error);
         return;
     }
-    probe->speed.write = (double)bytes / clock_seconds_since(start);
+    probe->speed.write = (double)SAMPLE_BYTES / clock_seconds_since(start);
     if (probe->thorough)
         write_largest_pack(probe);
     else

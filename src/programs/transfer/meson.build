@@ -2,7 +2,7 @@
 wire_dependencies = [transfer, curl_shared, dependency('libcurl', version: '>=7.85'), dependency('libssl'),
   jansson, threads]
 wire_lib = static_library('wire', 'addresses.c', 'credential-program.c', 'network.c', 'presence.c', 'privsep.c',
-  'pump.c', 'route.c', 'segments.c', 'settings.c', 'trace.c', 'trust.c', 'url.c', 'watch.c',
+  'pump.c', 'route.c', 'segments.c', 'settings.c', 'trace.c', 'trust.c', 'url.c', 'values.c', 'watch.c',
   'wire.c', 'wire-data.c', 'wire-options.c',
   include_directories: source_dir, dependencies: wire_dependencies)
 wire = declare_dependency(link_with: wire_lib, include_directories: source_dir, dependencies: wire_dependencies)

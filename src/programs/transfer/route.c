@@ -11,9 +11,8 @@
 #include "base/basic/text.h"
 #include "base/http/printable.h"
 #include "programs/transfer/settings.h"
+#include "programs/transfer/values.h"
 #include "programs/transfer/wire.h"
-
-#define BLANKS " \t\r\n"
 
 enum { SHOWN_MAXIMUM = 300 };
 
@@ -107,7 +106,7 @@ bool route_is_exempt(const char *list, const char *host, const char *port)
     CLEANUP(free_ptr) char *copy = text_copy(list);
     char *rest = copy, *entry;
 
-    while ((entry = strsep(&rest, "," BLANKS))) {
+    while ((entry = strsep(&rest, ", \t\r\n"))) {
         if (entry_has(entry, host, port))
             return true;
     }
@@ -134,19 +133,13 @@ static const char *choose_proxy_variable(const struct route *route)
     return proxy ? proxy : either_variable("all_proxy", "ALL_PROXY");
 }
 
-/* A value from a Secret or a file often ends with a line break. */
 static int read_proxy(struct route *route, struct error *error)
 {
-    const char *value = transfer_variable(route->proxy_variable);
     CLEANUP(free_curl_url) CURLU *parsed = curl_url();
-    size_t length;
 
-    value += strspn(value, BLANKS);
-    for (length = strlen(value); length > 0 && strchr(BLANKS, value[length - 1]);)
-        length--;
-    if (length == 0)
+    route->proxy = value_of_variable(route->proxy_variable);
+    if (!route->proxy)
         return 0;
-    route->proxy = text_format("%.*s", (int)length, value);
     if (!parsed || curl_url_set(parsed, CURLUPART_URL, route->proxy,
                                 CURLU_NON_SUPPORT_SCHEME | CURLU_GUESS_SCHEME) != CURLUE_OK)
         return error_set(

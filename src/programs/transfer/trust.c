@@ -94,7 +94,9 @@ struct trust *trust_new(const char *profile_file)
 
 void trust_free(struct trust *trust)
 {
-    while (trust && trust->sets) {
+    if (!trust)
+        return;
+    while (trust->sets) {
         struct trusted_set *set = trust->sets;
 
         trust->sets = set->next;
@@ -102,12 +104,11 @@ void trust_free(struct trust *trust)
         free(set->authorities);
         free(set);
     }
-    for (size_t i = 0; trust && i < trust->file_count; i++) {
+    for (size_t i = 0; i < trust->file_count; i++) {
         free(trust->files[i].path);
         free(trust->files[i].data);
     }
-    if (trust)
-        free(trust->files);
+    free(trust->files);
     free(trust);
 }
 

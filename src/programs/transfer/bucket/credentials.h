@@ -15,7 +15,7 @@ struct credentials {
     char *source;        /* for messages: where they come from, or where none were found */
     int64_t lifetime;    /* seconds from when they were issued; 0: no end is known */
     unsigned generation; /* counts the changes within a keyring */
-    bool awaited;        /* there are none, but a service that gives some may be starting */
+    bool awaited;        /* anonymous so far, but a metadata service may still be starting */
 };
 
 #define CREDENTIALS_INIT ((struct credentials){0})

@@ -11,7 +11,7 @@
 #include "base/basic/log.h"
 #include "base/basic/text.h"
 #include "programs/transfer/bucket/url.h"
-#include "programs/transfer/bucket/values.h"
+#include "programs/transfer/values.h"
 #include "programs/transfer/wire.h"
 
 enum { SKIP_SECONDS = 30 };

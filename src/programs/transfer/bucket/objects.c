@@ -11,8 +11,8 @@
 #include "programs/transfer/bucket/download.h"
 #include "programs/transfer/bucket/listing.h"
 #include "programs/transfer/bucket/mirrors.h"
-#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/presence.h"
+#include "programs/transfer/values.h"
 
 enum { LISTING_MAXIMUM = 256 << 20, PAGES_MAXIMUM = 100000 };
 

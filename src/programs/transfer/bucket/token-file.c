@@ -7,7 +7,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
-#include "programs/transfer/bucket/values.h"
+#include "programs/transfer/values.h"
 
 enum { TOKEN_MAXIMUM = 64 << 10 };
 

@@ -35,8 +35,8 @@ const char *profiles_get(const struct profiles *profiles, const char *name, cons
  * NULL: none is configured. */
 char *profiles_endpoint(const struct profiles *profiles, const char *service, const char *variable);
 
-/* Returns the path in `ca_bundle`, which the caller frees. NULL: there is none, or $AWS_CA_BUNDLE
- * overrides it. */
+/* Returns the path in `ca_bundle`, which the caller frees. NULL: the profile does not set it, or
+ * $AWS_CA_BUNDLE overrides it. */
 char *profiles_authority_file(const struct profiles *profiles);
 
 /* Whether $AWS_USE_FIPS_ENDPOINT or the selected profile asks for those endpoints. */

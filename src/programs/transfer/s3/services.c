@@ -13,8 +13,8 @@
 #include "base/basic/json-member.h"
 #include "programs/transfer/bucket/refusal.h"
 #include "programs/transfer/bucket/token-file.h"
-#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/s3/sources.h"
+#include "programs/transfer/values.h"
 
 #define ECS_ADDRESS "169.254.170.2"
 #define EC2_ENDPOINT "http://169.254.169.254"

@@ -10,7 +10,7 @@
 
 #include "base/basic/cleanup.h"
 #include "programs/transfer/bucket/token-file.h"
-#include "programs/transfer/bucket/values.h"
+#include "programs/transfer/values.h"
 
 enum { MISSES_MAXIMUM = 16 << 10, ROLES_IN_CHAIN_MAXIMUM = 8 };
 

@@ -7,11 +7,11 @@
 
 #include "base/basic/cleanup.h"
 #include "programs/transfer/bucket/refusal.h"
-#include "programs/transfer/bucket/values.h"
 #include "programs/transfer/bucket/xml.h"
 #include "programs/transfer/s3/signature.h"
 #include "programs/transfer/s3/sources.h"
 #include "programs/transfer/url.h"
+#include "programs/transfer/values.h"
 
 struct sts_call {
     const char *action;

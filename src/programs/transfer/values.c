@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/transfer/bucket/values.h"
+#include "programs/transfer/values.h"
 
 #include <ctype.h>
 #include <stdio.h>
