@@ -1,8 +1,10 @@
 copy_objects = []
 if host_machine.cpu_family() == 'x86_64' and cc.has_argument('-mavx2')
-  # The hash function and the codec for floats with wider registers, chosen at run time.
-  copy_avx2 = static_library('copy-avx2', 'floats-wide.c', 'hash-wide.c', c_args: '-mavx2',
-    include_directories: source_dir, dependencies: xxhash.partial_dependency(compile_args: true))
+  # The hash functions and the codec for floats with wider registers, chosen at run time.
+  # Without optimization, their vectors would be in memory, and tests would crawl.
+  copy_avx2 = static_library('copy-avx2', 'floats-wide.c', 'hash-wide.c', 'sha256-lanes.c',
+    c_args: '-mavx2', override_options: 'optimization=2', include_directories: source_dir,
+    dependencies: [basic, xxhash.partial_dependency(compile_args: true)])
   copy_objects += copy_avx2
   copy_arguments = ['-DCOPY_WIDE=1']
 else

@@ -3,11 +3,16 @@
 
 #include <errno.h>
 #include <openssl/evp.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#if COPY_WIDE
+#include <cpuid.h>
+#endif
 
 #include "base/basic/log.h"
 #include "base/basic/text.h"
+#include "data/copy/sha256-lanes.h"
 
 static void require_success(bool succeeded)
 {
@@ -23,6 +28,42 @@ struct sha256 sha256_of(const void *data, size_t length)
 
     sha256_update(state, data, length);
     return sha256_finish(state);
+}
+
+#if COPY_WIDE
+enum { LANES_MINIMUM = 3 }; /* with fewer texts, libcrypto is as fast */
+
+static sha256_kernel *lanes_kernel; /* NULL: libcrypto is faster */
+
+static void choose_lanes_kernel(void)
+{
+    unsigned features = 0, unused;
+
+    if (__builtin_cpu_supports("avx2") &&
+        __get_cpuid_count(7, 0, &unused, &features, &unused, &unused) && !(features & bit_SHA))
+        lanes_kernel =
+            __builtin_cpu_supports("avx512vl") ? sha256_kernel_avx512 : sha256_kernel_avx2;
+}
+#endif
+
+void sha256_of_each(struct sha256_text *texts, size_t count)
+{
+    CLEANUP(free_sha256) struct sha256_state *state = NULL;
+
+#if COPY_WIDE
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, choose_lanes_kernel);
+    if (lanes_kernel && count >= LANES_MINIMUM) {
+        sha256_in_lanes(lanes_kernel, texts, count);
+        return;
+    }
+#endif
+    state = sha256_begin();
+    for (size_t i = 0; i < count; i++) {
+        sha256_update(state, texts[i].data, texts[i].length);
+        texts[i].digest = sha256_finish(state);
+    }
 }
 
 struct sha256_state *sha256_begin(void)

@@ -18,10 +18,18 @@ struct sha256_hex {
     char text[SHA256_HEX_LENGTH + 1];
 };
 
+struct sha256_text {
+    const void *data;
+    size_t length;
+    struct sha256 digest;
+};
+
 struct sha256_state;
 
 /* Like allocate(), these end the program if memory is exhausted. */
 struct sha256 sha256_of(const void *data, size_t length);
+/* Sets the digest of each. On some processors that is faster the more texts there are. */
+void sha256_of_each(struct sha256_text *texts, size_t count);
 struct sha256_state *sha256_begin(void);
 void sha256_update(struct sha256_state *state, const void *data, size_t length);
 
