@@ -53,6 +53,16 @@ struct sha256 chunk_coder_digest(struct chunk_coder *coder, const void *data, si
     return sha256_finish(coder->sha256);
 }
 
+void chunk_coder_digest_each(struct chunk_coder *coder, struct sha256_text *texts, size_t count)
+{
+    if (!coder->cipher) {
+        sha256_of_each(texts, count);
+        return;
+    }
+    for (size_t i = 0; i < count; i++)
+        texts[i].digest = cipher_digest_chunk(coder->cipher, texts[i].data, texts[i].length);
+}
+
 static int reserve_buffer(struct coder_buffer *buffer, size_t size)
 {
     if (buffer->size < size) {
@@ -101,7 +111,9 @@ static int try_library(struct chunk_coder *coder, enum compression method, struc
 static int try_compression(struct chunk_coder *coder, enum compression method, struct chunk *chunk,
                            const void **bytes)
 {
+    const void *plain = *bytes;
     struct contents contents;
+    int r;
 
     if (method == COMPRESSION_NONE)
         return 0;
@@ -111,8 +123,14 @@ static int try_compression(struct chunk_coder *coder, enum compression method, s
     if (contents.kind == CONTENTS_FLOATS)
         return try_floats(coder, contents.layout, chunk, bytes);
     /* A sample can't show repetitions. LZ4 finds them, and skips quickly over other bytes. */
-    return try_library(coder, contents.kind == CONTENTS_FLAT ? COMPRESSION_LZ4 : COMPRESSION_ZSTD,
-                       chunk, bytes);
+    r = try_library(coder, COMPRESSION_LZ4, chunk, bytes);
+    /* It decodes heaps three times as fast as Zstandard, which would save only a tenth more. */
+    if (r < 0 || contents.kind == CONTENTS_FLAT || chunk->stored <= chunk->length / 2)
+        return r;
+    chunk->form = CHUNK_PLAIN;
+    chunk->stored = chunk->length;
+    *bytes = plain;
+    return try_library(coder, COMPRESSION_ZSTD, chunk, bytes);
 }
 
 int chunk_encode(struct chunk_coder *coder, enum compression compression, const void *data,

@@ -20,6 +20,9 @@ struct chunk_coder *chunk_coder_new(const struct data_key *key);
 /* Returns the digest of a chunk with these bytes: their SHA-256, or with a key their HMAC. */
 struct sha256 chunk_coder_digest(struct chunk_coder *coder, const void *data, size_t length);
 
+/* The same for several chunks, which is faster. */
+void chunk_coder_digest_each(struct chunk_coder *coder, struct sha256_text *texts, size_t count);
+
 /* Takes the `length` and `digest` of a chunk, and sets its `form`, `cipher` and `stored`. The
  * result depends only on the arguments and the key. `ret_stored` is `data` if the bytes are
  * unchanged, and otherwise valid until the next call. Returns 0 or -ENOMEM. */

@@ -4,6 +4,7 @@ journal = declare_dependency(link_with: journal_lib, include_directories: source
 pack_dependencies = [blob, cache, journal, keys, transfer]
 pack_lib = static_library('pack', 'coder.c',
   'read/cache.c', 'read/parts.c', 'read/queue.c', 'read/reader.c', 'read/requests.c',
+  'read/whole-packs.c',
   'write/chunker.c', 'write/index.c', 'write/packer.c', 'write/pending-pack.c', 'write/pipeline.c',
   'write/plan.c', 'write/range-queue.c', 'write/uploader.c',
   include_directories: source_dir, dependencies: pack_dependencies)

@@ -334,10 +334,10 @@ void pack_cache_start(struct pack_queue *queue, struct read_part *part)
 {
     if (queue->set->base.cache && (part->read->io->caller_checks || !queue->set->temporary))
         part->cached = use_cached_pack(queue, part->pack);
-    if (part->cached)
-        advance_part(queue, part);
-    else
+    if (!part->cached)
         obtain_missing_part(queue, part, CACHE_REFUSED);
+    else if (!whole_pack_start(queue, part))
+        advance_part(queue, part);
 }
 
 /* Most claims end with their bytes in the cache. That takes one call for each pack to find out,

@@ -81,7 +81,7 @@ int read_part_provide_memory(struct read_part *part)
 {
     if (part->bytes)
         return 0;
-    if (needs_no_decoding(part))
+    if (!part->whole && needs_no_decoding(part))
         part->bytes = (char *)part->read->io->buffer + locate_in_read(part->read, part->chunks[0]);
     else
         part->bytes = part->owned = malloc(part->length);
@@ -111,6 +111,32 @@ static int decode_cut_chunk(struct pack_queue *queue, const struct read_part *pa
     return 0;
 }
 
+/* Compares the decoded chunks that a read wants whole with their digests. Returns the position of
+ * the first wrong one in the read, or SIZE_MAX. */
+static size_t check_whole_chunks(struct pack_queue *queue, const struct read_part *part)
+{
+    const struct pack_read *read = part->read;
+    CLEANUP(free_ptr) struct sha256_text *texts = allocate(part->count * sizeof *texts);
+    size_t count = 0, failed = SIZE_MAX;
+
+    for (size_t i = 0; i < part->count; i++) {
+        const struct chunk *chunk = part->chunks[i];
+
+        if (!pack_read_is_partial(read, chunk))
+            texts[count++] =
+                (struct sha256_text){.data = (char *)read->io->buffer + locate_in_read(read, chunk),
+                                     .length = chunk->length};
+    }
+    chunk_coder_digest_each(queue->coder, texts, count);
+    for (size_t i = 0, n = 0; i < part->count; i++) {
+        const struct chunk *chunk = part->chunks[i];
+
+        if (!pack_read_is_partial(read, chunk) && !sha256_equal(&texts[n++].digest, &chunk->digest))
+            failed = MIN(failed, locate_in_read(read, chunk));
+    }
+    return failed;
+}
+
 int read_part_decode(struct pack_queue *queue, struct read_part *part, bool check)
 {
     const struct pack_read *read = part->read;
@@ -127,12 +153,17 @@ int read_part_decode(struct pack_queue *queue, struct read_part *part, bool chec
         int r = pack_read_is_partial(read, chunk)
                     ? decode_cut_chunk(queue, part, chunk, stored, check)
                     : chunk_decode(queue->coder, chunk, stored, (char *)read->io->buffer + position,
-                                   check);
+                                   false);
 
         if (r == -ENOMEM)
             return r;
         if (r < 0)
             failed = MIN(failed, position);
+    }
+    if (check) {
+        const size_t wrong = check_whole_chunks(queue, part);
+
+        failed = MIN(failed, wrong);
     }
     if (failed == SIZE_MAX)
         return 0;
@@ -155,6 +186,8 @@ static void finish_single_part(struct pack_queue *queue, struct read_part *part,
     }
     if (part->cached)
         part->cached->parts--;
+    if (part->whole)
+        queue->whole_bytes -= part->length;
     free(part->owned);
     free(part);
     if (--read->parts > 0)

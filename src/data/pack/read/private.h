@@ -2,7 +2,7 @@
 /*
  * What the files of the reader share. reader.c has the set of blobs. queue.c divides each read into
  * parts. cache.c takes those from the cache that it has, and requests.c gets the others from the
- * store. parts.c decodes them.
+ * store. parts.c decodes them. whole-packs.c makes a part of a whole pack, for reads ahead.
  */
 #pragma once
 
@@ -12,6 +12,13 @@
 #include "data/format/chunks.h"
 #include "data/pack/coder.h"
 #include "data/pack/read/reader.h"
+
+/* How reads ahead get a pack. */
+enum pack_way {
+    PACK_BY_CHUNKS,
+    PACK_WHOLE,
+    PACK_BEGUN, /* another read of this process fetches it whole, and reports a failure */
+};
 
 struct pack_set {
     struct blobs base;
@@ -25,6 +32,7 @@ struct pack_set {
     /* Bytes that were read ahead and not used yet; in memory that children share. They will come
      * from the cache, but are no hits. */
     atomic_int_least64_t *ahead;
+    _Atomic(enum pack_way) *ways; /* for each pack; NULL: all by chunks */
 
     pthread_mutex_t loading; /* protects the next members */
     char *manifest, *sum;
@@ -77,6 +85,7 @@ struct read_part {
     size_t position;          /* in the read, of its first byte that is not delivered */
     struct open_pack *cached; /* NULL: the cache is not used for it */
     bool claimed;
+    bool whole;  /* it is all of its pack, has no chunks, and only goes into the cache */
     char *bytes; /* of the range: in the buffer of the read, or in `owned` */
     char *owned;
 
@@ -125,6 +134,11 @@ struct pack_queue {
     size_t unsent_bytes;
     bool has_skipped; /* a part that comes through the cache, since the last unsent one */
     size_t pending;   /* requests */
+
+    uint64_t whole_bytes;      /* of the whole packs that are not finished */
+    struct read_part *arrived; /* those that wait for their check */
+    size_t arrived_count;
+    uint64_t check_usec; /* at the latest */
 };
 
 enum { CLAIM_POLL_MSEC = 5 /* between two looks for the bytes that others fetch */ };
@@ -190,6 +204,21 @@ bool pack_cache_collect(struct pack_queue *queue, bool wait);
 void pack_cache_show_progress(struct pack_queue *queue);
 
 void pack_cache_close(struct pack_queue *queue);
+
+/* --- whole-packs.c --- */
+
+/* Sets `ways`, from the table. */
+void whole_packs_choose(struct pack_set *set);
+
+/* Returns true if a part, which has an entry of the cache, comes with all of its pack. It is then
+ * requested or finished. */
+bool whole_pack_start(struct pack_queue *queue, struct read_part *part);
+
+void whole_pack_add_arrived(struct pack_queue *queue, struct read_part *part);
+
+/* If it is time, compares the packs that have arrived with their digests. Returns them as a list,
+ * with their results. */
+struct read_part *whole_packs_check(struct pack_queue *queue);
 
 /* --- requests.c --- */
 

@@ -151,34 +151,6 @@ static int deliver_read(struct pack_read *read)
     return io->result;
 }
 
-int pack_queue_read(struct blob_queue *base, struct blob_io *io)
-{
-    struct pack_queue *queue = (struct pack_queue *)base;
-    const struct pack_blob *blob = (const struct pack_blob *)io->blob;
-    const uint64_t size = blob->data ? blob->length : io->blob->chunks->bytes;
-    const size_t length = io->offset < size ? MIN(io->length, size - io->offset) : 0;
-    struct pack_read *read;
-
-    if (blob->data && length > 0)
-        memcpy(io->buffer, blob->data + io->offset, io->done = length);
-    if (blob->data)
-        return 0;
-    read = allocate(sizeof *read);
-    *read = (struct pack_read){.io = io, .length = length, .parts = 1, .valid_bytes = length};
-    if (length > 0 && start_read_parts(queue, read) < 0)
-        *read = (struct pack_read){.io = io, .parts = 1, .result = -ENOMEM};
-    pack_requests_send(queue, false);
-    if (--read->parts > 0)
-        return BLOB_PENDING;
-    /* The caller does not wait as long as the cache has its reads, and others may wait for ours. */
-    if (queue->pending > 0 || queue->unsent) {
-        pack_requests_send(queue, true);
-        pack_requests_collect(queue, 0);
-        pack_cache_show_progress(queue);
-    }
-    return deliver_read(read);
-}
-
 static void advance_queue(struct pack_queue *queue)
 {
     if (atomic_load(&queue->cancel_requested))
@@ -197,9 +169,51 @@ static void await_any_part(struct pack_queue *queue)
     if (queue->local_pending > 0)
         (void)pack_cache_collect(queue, true);
     else if (queue->pending > 0)
-        pack_requests_collect(queue, queue->waiting ? CLAIM_POLL_MSEC : WAIT_MSEC);
+        pack_requests_collect(queue,
+                              queue->waiting || queue->arrived ? CLAIM_POLL_MSEC : WAIT_MSEC);
     else
         clock_sleep_msec(CLAIM_POLL_MSEC);
+}
+
+/* A whole pack is larger than the read that fetches it, and needs memory of its own. */
+static void await_room_for_packs(struct pack_queue *queue)
+{
+    const uint64_t room = (uint64_t)queue->depth * BLOB_REMOTE_READ_BYTES;
+
+    while (queue->whole_bytes > room) {
+        advance_queue(queue);
+        if (queue->whole_bytes > room)
+            await_any_part(queue);
+    }
+}
+
+int pack_queue_read(struct blob_queue *base, struct blob_io *io)
+{
+    struct pack_queue *queue = (struct pack_queue *)base;
+    const struct pack_blob *blob = (const struct pack_blob *)io->blob;
+    const uint64_t size = blob->data ? blob->length : io->blob->chunks->bytes;
+    const size_t length = io->offset < size ? MIN(io->length, size - io->offset) : 0;
+    struct pack_read *read;
+
+    if (blob->data && length > 0)
+        memcpy(io->buffer, blob->data + io->offset, io->done = length);
+    if (blob->data)
+        return 0;
+    await_room_for_packs(queue);
+    read = allocate(sizeof *read);
+    *read = (struct pack_read){.io = io, .length = length, .parts = 1, .valid_bytes = length};
+    if (length > 0 && start_read_parts(queue, read) < 0)
+        *read = (struct pack_read){.io = io, .parts = 1, .result = -ENOMEM};
+    pack_requests_send(queue, false);
+    if (--read->parts > 0)
+        return BLOB_PENDING;
+    /* The caller does not wait as long as the cache has its reads, and others may wait for ours. */
+    if (queue->pending > 0 || queue->unsent) {
+        pack_requests_send(queue, true);
+        pack_requests_collect(queue, 0);
+        pack_cache_show_progress(queue);
+    }
+    return deliver_read(read);
 }
 
 int pack_queue_complete(struct blob_queue *base, bool wait, struct blob_io **ret_io)

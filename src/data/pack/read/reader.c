@@ -258,6 +258,8 @@ static int prepare_pack_set(struct blobs *blobs, enum blobs_purpose purpose, str
             cache_open_temporary(MIN(MIN(wanted, TEMPORARY_BYTES_MAXIMUM), affordable));
         use_cache(set, set->temporary);
     }
+    if (blobs->cache && !blobs->cached)
+        whole_packs_choose(set);
     return 0;
 }
 
@@ -319,6 +321,7 @@ static void free_pack_set(struct blobs *blobs)
     helper_memory_free(set->ahead, sizeof *set->ahead);
     chunk_table_done(&set->table);
     error_done(&set->failure);
+    free((void *)set->ways);
     free(set->manifest);
     free(set->sum);
     free(set);

@@ -12,6 +12,7 @@ enum {
      * small. The caller has chosen the size of one read. */
     JOINED_BYTES_MAXIMUM = 256 << 10,
     REQUEST_BYTES_MAXIMUM = 8 << 20,
+    WHOLE_REQUEST_BYTES = 4 << 20, /* the most for a whole pack */
     GAP_SHARE = 8,         /* a request has at most so small a share of bytes that nobody wants */
     OBJECT_REQUESTS = 128, /* the most for a manifest or a table */
 };
@@ -51,7 +52,7 @@ static void receive_parts(struct transfer_request *base, uint64_t offset, const 
                    to - from);
             part->received += to - from;
         }
-        if (part->received == part->length) {
+        if (part->received == part->length && !part->whole) {
             part->result = read_part_decode(request->queue, part, true);
             end_part_attempt(request->queue, part);
         }
@@ -125,6 +126,8 @@ static void send_next_request(struct pack_queue *queue)
 
     if (((const struct pack_blob *)first->read->io->blob)->is_object)
         step = MAX(howmany(step, OBJECT_REQUESTS), JOINED_BYTES_MAXIMUM);
+    else if (first->whole)
+        step = howmany(step, howmany(step, WHOLE_REQUEST_BYTES));
     queue->unsent = STEAL_PTR(last->next);
     for (uint64_t offset = first->offset; offset < end; offset += step)
         request_range(queue, first, offset, MIN(step, end - offset));
@@ -177,6 +180,24 @@ static int result_of_request(struct pack_queue *queue, struct transfer_request *
     return pack_set_fail(queue->set, request->result, &request->error);
 }
 
+static void repeat_or_finish(struct pack_queue *queue, struct read_part *part)
+{
+    if ((part->result == -EBADMSG || part->result == -ENOENT) &&
+        ++part->attempts < TRANSFER_GET_ATTEMPTS)
+        pack_requests_add(queue, part);
+    else
+        finish_requested_part(queue, part, part->result);
+}
+
+static void finish_whole_packs(struct pack_queue *queue)
+{
+    for (struct read_part *next = whole_packs_check(queue), *part; (part = next);) {
+        next = part->next;
+        end_part_attempt(queue, part);
+        repeat_or_finish(queue, part);
+    }
+}
+
 static void finish_request(struct pack_queue *queue, struct pack_request *request)
 {
     const int failure = result_of_request(queue, &request->base);
@@ -189,11 +210,10 @@ static void finish_request(struct pack_queue *queue, struct pack_request *reques
             part->result = failure;
         if (--part->requests > 0)
             continue;
-        if ((part->result == -EBADMSG || part->result == -ENOENT) &&
-            ++part->attempts < TRANSFER_GET_ATTEMPTS)
-            pack_requests_add(queue, part);
+        if (part->whole && part->result == -EINPROGRESS && part->received == part->length)
+            whole_pack_add_arrived(queue, part);
         else
-            finish_requested_part(queue, part, part->result);
+            repeat_or_finish(queue, part);
     }
     queue->pending--;
     error_done(&request->base.error);
@@ -206,8 +226,10 @@ void pack_requests_collect(struct pack_queue *queue, int timeout_msec)
 
     while (queue->pending > 0 && (request = transfer_complete(queue->channel, timeout_msec))) {
         finish_request(queue, (struct pack_request *)request);
+        finish_whole_packs(queue);
         timeout_msec = 0;
     }
+    finish_whole_packs(queue);
 }
 
 void pack_requests_cancel(struct pack_queue *queue)

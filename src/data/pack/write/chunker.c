@@ -12,6 +12,7 @@
 
 #include "base/basic/array.h"
 #include "base/basic/file.h"
+#include "base/basic/text.h"
 #include "data/copy/zeros.h"
 
 enum {
@@ -19,6 +20,7 @@ enum {
     WORD_BYTES = 8,
     CONTEXT_BYTES = 2 * WORD_BYTES, /* the bytes before a position that decide about it */
     READ_BYTES = 256 << 10,         /* stays in the cache of the processor */
+    BATCH_BYTES = 2 << 20,          /* of chunks that get their digests together */
 };
 
 /* Changing these rules keeps snapshots readable, but new ones share nothing with them. */
@@ -43,12 +45,15 @@ struct scanner {
     uint64_t first, end; /* of the window */
     uint64_t kept;       /* the bytes from here on are still needed */
     uint64_t limit;      /* of reading */
+    size_t digested;     /* chunks of the range; the window keeps the others */
 };
 
 /* Returns the memory of `position`, with the bytes from `kept` to `end` around it. */
 static const char *view_window(struct scanner *scanner, uint64_t position, uint64_t end)
 {
-    const uint64_t kept = scanner->kept;
+    const struct input_range *range = scanner->range;
+    const uint64_t kept =
+        scanner->digested < range->count ? range->chunks[scanner->digested].start : scanner->kept;
 
     if (kept < scanner->first || kept > scanner->end)
         scanner->first = scanner->end = kept;
@@ -59,9 +64,8 @@ static const char *view_window(struct scanner *scanner, uint64_t position, uint6
 
         memmove(scanner->data, scanner->data + (kept - scanner->first), old);
         if (scanner->result == 0)
-            scanner->result =
-                pack_input_read(scanner->range->input, scanner->fd, scanner->data + old, added,
-                                scanner->end, scanner->error);
+            scanner->result = pack_input_read(range->input, scanner->fd, scanner->data + old, added,
+                                              scanner->end, scanner->error);
         if (scanner->result < 0)
             memset(scanner->data + old, 0, added);
         scanner->first = kept;
@@ -198,9 +202,31 @@ static int add_zero_chunks(struct input_range *range, uint64_t start, uint64_t e
     return r;
 }
 
+static void digest_batch(struct scanner *scanner, struct chunk_coder *coder)
+{
+    const size_t count = scanner->range->count - scanner->digested;
+    CLEANUP(free_ptr) struct sha256_text *texts = NULL;
+    struct chunk *chunks;
+    const char *bytes;
+
+    if (count == 0)
+        return;
+    chunks = scanner->range->chunks + scanner->digested;
+    texts = allocate(count * sizeof *texts);
+    bytes = view_window(scanner, chunks->start, chunks[count - 1].start + chunks[count - 1].length);
+    for (size_t i = 0; i < count; i++)
+        texts[i] = (struct sha256_text){.data = bytes + (chunks[i].start - chunks->start),
+                                        .length = chunks[i].length};
+    chunk_coder_digest_each(coder, texts, count);
+    for (size_t i = 0; i < count; i++)
+        chunks[i].digest = texts[i].digest;
+    scanner->digested += count;
+}
+
 static int cut_between(struct scanner *scanner, struct chunk_coder *coder, uint64_t start,
                        uint64_t end)
 {
+    struct input_range *range = scanner->range;
     int r = 0;
 
     for (uint64_t next; r == 0 && scanner->result == 0 && start < end; start = next) {
@@ -208,13 +234,16 @@ static int cut_between(struct scanner *scanner, struct chunk_coder *coder, uint6
 
         next = find_chunk_end(scanner, start, end);
         if (next == start) {
+            digest_batch(scanner, coder);
             next = pass_zero_run(scanner, start, end);
-            r = add_zero_chunks(scanner->range, start, next);
+            r = add_zero_chunks(range, start, next);
+            scanner->digested = range->count;
             continue;
         }
         chunk.length = (uint32_t)(next - start);
-        chunk.digest = chunk_coder_digest(coder, view_window(scanner, start, next), chunk.length);
-        r = add_range_chunk(scanner->range, &chunk);
+        r = add_range_chunk(range, &chunk);
+        if (r == 0 && (next == end || next - range->chunks[scanner->digested].start >= BATCH_BYTES))
+            digest_batch(scanner, coder);
     }
     return r;
 }
@@ -224,7 +253,8 @@ int chunker_cut_range(struct input_range *range, int directory, struct chunk_cod
 {
     const struct chunker_rules *rules = &rules_by_size[range->chunk_size];
     CLEANUP(close_fd) int fd = pack_input_open(range->input, directory, error);
-    CLEANUP(free_ptr) char *window = malloc((size_t)rules->maximum + rules->zeros + READ_BYTES);
+    CLEANUP(free_ptr)
+    char *window = malloc((size_t)BATCH_BYTES + rules->maximum + rules->zeros + READ_BYTES);
     struct scanner scanner = {.range = range,
                               .rules = rules,
                               .fd = fd,

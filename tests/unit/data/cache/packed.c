@@ -31,7 +31,7 @@ static void pack_chunk(struct packing *packing, uint32_t pack, uint64_t start, c
                        uint32_t length)
 {
     struct packed *packed = packing->packed;
-    const bool compresses = packing->cut == CUT_COMPRESSED || packing->cut == CUT_ENCRYPTED;
+    const bool compresses = packing->cut >= CUT_COMPRESSED && packing->cut <= CUT_HEAP;
     const size_t alignment = packing->cut < CUT_SMALL ? CHUNK_ALIGNMENT : 1;
     struct chunk *chunk = &packing->chunks[packing->count++];
     const void *stored;
@@ -80,7 +80,7 @@ static void cut_small_chunks(struct packing *packing)
             continue;
         }
         length = MIN(random % spread + 400, PACKED_SHARD - start);
-        memset(shard + start, 7, length / 4);
+        memset(shard + start, 7, packing->cut == CUT_HEAP ? length - length / 16 : length / 4);
         if (packing->lengths[pack] + 2 * (size_t)CHUNK_ALIGNMENT + length > PACKED_PACK)
             pack++;
         if (random % 31 == 0 && packing->cut != CUT_TINY)
@@ -228,22 +228,36 @@ static int compare_loaded_extent(void *context, const struct extent *extent, con
     return 0;
 }
 
+static int load_shard(struct packed *packed, struct blobs *blobs, const struct bulk_load *load,
+                      struct error *error)
+{
+    struct bulk bulk = {.blobs = blobs, .sizes = {PACKED_SHARD}};
+    int r;
+
+    bulk.index = (struct extent_index){packed->extents, PACKED_EXTENTS, {bulk.sizes, 1}};
+    bulk.failures[0] = blob_open(blobs, "bulk/0", &bulk.shards[0]);
+    r = bulk_load(&bulk, load, error);
+    blob_close(bulk.shards[0]);
+    return r;
+}
+
+int packed_read_ahead(struct packed *packed, struct blobs *blobs, struct error *error)
+{
+    return load_shard(packed, blobs, &(struct bulk_load){.access = BLOB_AHEAD, .threads = 1},
+                      error);
+}
+
 int packed_load(struct packed *packed, struct blobs *blobs, const struct extent_sink *sink,
                 struct error *error)
 {
-    struct bulk bulk = {.blobs = blobs, .sizes = {PACKED_SHARD}};
     struct comparison comparison = {.packed = packed};
     const struct bulk_load load = {
         .sink = sink ? *sink : (struct extent_sink){.write = compare_loaded_extent},
         .context = &comparison,
         .access = BLOB_QUEUED,
         .threads = 3};
-    int r;
+    const int r = load_shard(packed, blobs, &load, error);
 
-    bulk.index = (struct extent_index){packed->extents, PACKED_EXTENTS, {bulk.sizes, 1}};
-    bulk.failures[0] = blob_open(blobs, "bulk/0", &bulk.shards[0]);
-    r = bulk_load(&bulk, &load, error);
-    blob_close(bulk.shards[0]);
     require_true(r < 0 || sink || comparison.extents == PACKED_EXTENTS);
     return r;
 }

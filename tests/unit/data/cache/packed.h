@@ -26,6 +26,7 @@ enum packed_cut {
     CUT_SMALL,
     CUT_COMPRESSED, /* the same, and most are compressed */
     CUT_ENCRYPTED,  /* and all are encrypted */
+    CUT_HEAP,       /* as CUT_COMPRESSED, but to less than half */
     CUT_TINY,       /* plain, and so many that the table is large */
 };
 
@@ -51,6 +52,9 @@ struct blobs *packed_open(struct packed *packed, struct cache *cache);
 /* Loads all extents and compares them. Returns the result of bulk_load(). `sink` may be NULL. */
 int packed_load(struct packed *packed, struct blobs *blobs, const struct extent_sink *sink,
                 struct error *error);
+
+/* Reads all extents into the cache. Returns the result of bulk_load(). */
+int packed_read_ahead(struct packed *packed, struct blobs *blobs, struct error *error);
 
 /* Reads the small file with this number and compares it. Returns the result of the read. */
 int packed_read_small(struct packed *packed, struct blobs *blobs, unsigned number);

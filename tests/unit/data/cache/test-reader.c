@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/basic/text.h"
+#include "data/cache/entry.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
 #include "data/store/version.h"
@@ -113,6 +114,47 @@ static void small_chunks_share_requests(void **state)
         assert_true(packed->transfer->counters.requests < blobs->table->chunk_count / 4);
         assert_true(packed_sent(packed) < packed->pack_bytes + packed->pack_bytes / 25);
     }
+}
+
+static void compressed_packs_are_read_ahead_whole(void **state)
+{
+    (void)state;
+    for (unsigned bad_mirror = 0; bad_mirror < 2; bad_mirror++) {
+        CLEANUP(packed_remove_directory) char *directory = packed_directory();
+        CLEANUP(free_packed) struct packed *packed = packed_new(11, CUT_HEAP);
+        CLEANUP(free_cache)
+        struct cache *cache = cache_open(&(struct cache_options){directory}, "s3://a");
+        CLEANUP(free_blobs) struct blobs *blobs = packed_open(packed, cache);
+
+        packed->transfer->bad_mirror = bad_mirror;
+        fake_transfer_forget(packed->transfer);
+        assert_int_equal(packed_read_ahead(packed, blobs, NULL), 0);
+        assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
+        assert_int_equal(packed->transfer->counters.requests,
+                         (1 + bad_mirror) * (packed->objects.pack_count - 1));
+        assert_int_equal(packed_sent(packed), (1 + bad_mirror) * packed->pack_bytes);
+    }
+}
+
+/* A load trusts the cache, apart from checksums that can be matched on purpose. */
+static void a_wrong_whole_pack_stays_out_of_the_cache(void **state)
+{
+    CLEANUP(packed_remove_directory) char *directory = packed_directory();
+    CLEANUP(free_packed) struct packed *packed = packed_new(11, CUT_HEAP);
+    CLEANUP(free_cache)
+    struct cache *cache = cache_open(&(struct cache_options){directory}, "s3://a");
+    CLEANUP(free_blobs) struct blobs *blobs = packed_open(packed, cache);
+    CLEANUP(cache_entry_close) struct cache_entry entry = {.fd = -1};
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+
+    (void)state;
+    packed->packs[0][100] ^= 1;
+    assert_int_equal(packed_read_ahead(packed, blobs, &error), -EBADMSG);
+    assert_string_equal(error.code, "snapshot-damaged");
+    assert_int_equal(cache_entry_find(cache, &packed->objects.packs[0], &entry), 0);
+    assert_int_equal(entry.present.count, 0);
+    packed->packs[0][100] ^= 1;
+    assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
 }
 
 static void a_large_table_comes_in_ranges(void **state)
@@ -300,6 +342,8 @@ int main(void)
         cmocka_unit_test(any_range_of_any_cut_is_read),
         cmocka_unit_test(a_load_fetches_each_chunk_once),
         cmocka_unit_test(small_chunks_share_requests),
+        cmocka_unit_test(compressed_packs_are_read_ahead_whole),
+        cmocka_unit_test(a_wrong_whole_pack_stays_out_of_the_cache),
         cmocka_unit_test(a_large_table_comes_in_ranges),
         cmocka_unit_test(altered_or_swapped_chunks_are_refused),
         cmocka_unit_test(the_manifest_needs_its_key),

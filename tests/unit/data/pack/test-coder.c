@@ -105,8 +105,8 @@ static void test_auto_chooses_by_contents(void **state)
                            [INT8] = {CHUNK_PLAIN, 100},
                            [REPEATED] = {CHUNK_LZ4, 10},
                            [TEXT] = {CHUNK_ZSTD, 40},
-                           [CONSTANT] = {CHUNK_ZSTD, 1},
-                           [RARE] = {CHUNK_ZSTD, 20}};
+                           [CONSTANT] = {CHUNK_LZ4, 1},
+                           [RARE] = {CHUNK_LZ4, 25}};
     CLEANUP(free_chunk_coder) struct chunk_coder *coder = chunk_coder_new(NULL);
 
     (void)state;
