@@ -4,6 +4,7 @@
 #include "data/model/rewrite.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "data/bulk/load.h"
@@ -20,7 +21,7 @@ struct rewrite {
     const struct bulk *bulk;
     const struct extent *references;
     size_t count;
-    bool replaced[MANIFEST_SHARDS_MAXIMUM]; /* the old shards with such pages */
+    uint64_t kept[MANIFEST_SHARDS_MAXIMUM]; /* bytes of each old shard before such pages */
     struct copy_endpoint sink;
     unsigned thread_count;
     struct rewrite_thread threads[COPY_THREADS_MAXIMUM];
@@ -63,15 +64,15 @@ static uint64_t measure_remainder(const struct rewrite *rewrite, const struct ex
     return bytes;
 }
 
-static bool is_in_replaced_shard(const struct rewrite *rewrite, const struct extent *extent)
+static bool is_replaced(const struct rewrite *rewrite, const struct extent *extent)
 {
-    return extent_is_in_shard(extent) && rewrite->replaced[extent->shard];
+    return extent_is_in_shard(extent) && extent->offset >= rewrite->kept[extent->shard];
 }
 
 static int select_remainders(void *context, const struct extent *extent, struct error *error)
 {
     (void)error;
-    return is_in_replaced_shard(context, extent) && measure_remainder(context, extent) > 0;
+    return is_replaced(context, extent) && measure_remainder(context, extent) > 0;
 }
 
 static struct extent identify_remainder(void *context, size_t object)
@@ -161,12 +162,16 @@ static int register_kept_extents(struct rewrite *rewrite, struct bulk_writer *wr
     uint64_t bytes = 0;
     int r = 0;
 
+    for (size_t i = 0; i < index->shards.count; i++)
+        rewrite->kept[i] = index->shards.sizes[i];
     for (size_t i = 0; i < index->count; i++) {
-        if (measure_remainder(rewrite, &index->extents[i]) < index->extents[i].length)
-            rewrite->replaced[index->extents[i].shard] = true;
+        const struct extent *extent = &index->extents[i];
+
+        if (measure_remainder(rewrite, extent) < extent->length)
+            rewrite->kept[extent->shard] = MIN(rewrite->kept[extent->shard], extent->offset);
     }
     for (size_t i = 0; r == 0 && i < index->count; i++) {
-        if (is_in_replaced_shard(rewrite, &index->extents[i]))
+        if (is_replaced(rewrite, &index->extents[i]))
             bytes += measure_remainder(rewrite, &index->extents[i]);
         else
             r = bulk_writer_add(writer, &index->extents[i], error);
@@ -197,10 +202,10 @@ int model_rewrite(struct bulk_writer *writer, const struct bulk *bulk,
     r = helper_run(copy_remainders, &rewrite, progress, error);
     if (r == 0)
         r = bulk_sink_register(sink, bytes, error);
-    /* They are not removed: NFS would keep them under other names while a process has them open. */
+    /* Empty ones stay: NFS would keep them under other names while a process has them open. */
     for (unsigned i = 0; r == 0 && i < bulk->index.shards.count; i++) {
-        if (rewrite.replaced[i] && ftruncate(bulk_writer_shard(writer, i), 0) < 0)
-            r = error_set(error, "snapshot-write", errno, "Can't empty a file of bulk data");
+        if (ftruncate(bulk_writer_shard(writer, i), (off_t)rewrite.kept[i]) < 0)
+            r = error_set(error, "snapshot-write", errno, "Can't shorten a file of bulk data");
     }
     return r;
 }

@@ -116,17 +116,23 @@ static int index_window(struct tensor_index *index, size_t number, struct error 
     const struct tensor_hit *window = &index->windows[number];
     const uint64_t last = window->tensor->offset + window->tensor->length - PAGE - window->offset;
     const size_t count = MIN(last / STEP + 1, POSITIONS);
-    uint64_t values[POSITIONS + FINGERPRINT_STEPS];
+    uint64_t values[POSITIONS + FINGERPRINT_STEPS], fingerprints[POSITIONS];
+    bool telling[POSITIONS];
     int r = model_file_read_range(&index->set->files[window->file], window->offset, values,
                                   (count - 1 + FINGERPRINT_STEPS) * STEP, error);
 
-    for (size_t i = 0; r == 0 && i < count; i++) {
-        uint64_t fingerprint;
-
-        if (take_fingerprint(values + i, &fingerprint))
-            insert_fingerprint(index, fingerprint, number * POSITIONS + i);
+    if (r < 0)
+        return r;
+    /* The table is larger than the processor's cache, and each insertion would wait for memory. */
+    for (size_t i = 0; i < count; i++) {
+        telling[i] = take_fingerprint(values + i, &fingerprints[i]);
+        __builtin_prefetch((const void *)&index->slots[choose_first_slot(index, fingerprints[i])]);
     }
-    return r;
+    for (size_t i = 0; i < count; i++) {
+        if (telling[i])
+            insert_fingerprint(index, fingerprints[i], number * POSITIONS + i);
+    }
+    return 0;
 }
 
 static int index_windows(void *context, unsigned thread, const atomic_bool *stop,
