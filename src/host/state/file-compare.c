@@ -16,6 +16,7 @@
 #include "host/files/writer.h"
 #include "host/state/digest-cache.h"
 #include "host/state/file-identity.h"
+#include "host/state/file-preload.h"
 #include "host/state/kept-files.h"
 
 enum { LIST_MAXIMUM = 1 << 20 };     /* bytes of a message; further files are only counted */
@@ -302,6 +303,7 @@ static int compare_saved_file(struct file_comparison *comparison, const json_t *
 static int compare_saved_files(struct file_comparison *comparison, const json_t *list,
                                struct error *error)
 {
+    struct helper *preload = file_preload_start(list, comparison->files->reading->root);
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < json_array_size(list); i++) {
@@ -309,6 +311,7 @@ static int compare_saved_files(struct file_comparison *comparison, const json_t 
         if (r == 0)
             r = compare_saved_file(comparison, json_array_get(list, i), error);
     }
+    helper_free(preload);
     if (r == 0)
         r = file_digests_read(&comparison->unread, comparison->files->reading, error);
     for (size_t i = 0; r == 0 && i < comparison->unread.count; i++) {

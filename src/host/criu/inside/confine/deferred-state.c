@@ -84,6 +84,20 @@ static bool has_process_steps(const struct thread_ids *ids)
     return ids->main && (reserve_has(ids->process) || calls_wait_for(ids->process));
 }
 
+/* The search for a syscall instruction takes a millisecond in Python, so the threads of a process
+ * share it. But the main thread may move the code that has it. */
+static int borrow_restored(struct tracee *tracee, pid_t thread, const struct thread_ids *ids)
+{
+    static uint32_t last_process;
+    static unsigned long entry;
+    int r = ids->process == last_process ? tracee_borrow_another(tracee, entry, thread)
+                                         : tracee_borrow(tracee, proc, thread);
+
+    last_process = r == 0 && !ids->main ? ids->process : 0;
+    entry = tracee->entry;
+    return r;
+}
+
 static int finish_thread(pid_t thread)
 {
     static const struct deferred_state nothing;
@@ -99,7 +113,7 @@ static int finish_thread(pid_t thread)
         record = &nothing;
     if (!record->area && !record->code && !has_process_steps(&ids))
         return 0;
-    r = tracee_borrow(&tracee, proc, thread);
+    r = borrow_restored(&tracee, thread, &ids);
     if (r < 0)
         return r;
     r = restore_state(&tracee, &ids, record);
