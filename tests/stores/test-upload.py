@@ -67,10 +67,11 @@ def test_packs_leave_before_the_source_is_saved(machine, server, link):
 @pytest.mark.parametrize("point, policies", [("capture-frozen", {os.SCHED_IDLE}),
                                              ("capture-seal", {os.SCHED_OTHER, os.SCHED_IDLE})])
 def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, store, point, policies):
-    """Afterwards only the threads that fill the cache still give way"""
+    """Afterwards only the threads that fill the cache still wait for an idle one, and the others are nice"""
     workload = machine.start_workload()
     command, packer = stop_at(machine, store, point, "--leave-running")
     wait_until(lambda: worker_policies(packer) == policies, f"threads with the policies {policies}")
+    equal(os.getpriority(os.PRIO_PROCESS, packer), max(os.getpriority(os.PRIO_PROCESS, 0), 10), "the nice value")
     # Standard streams, its owner, the transfer and a channel; all files are those of the snapshot.
     events = 0
     for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():

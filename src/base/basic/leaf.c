@@ -4,7 +4,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/basic/child.h"
@@ -12,13 +15,33 @@
 #include "base/basic/interrupt.h"
 #include "base/basic/ipc.h"
 
-enum { ABANDON_MSEC = 200 };
+enum { ABANDON_MSEC = 200, YIELDING_NICENESS = 10 };
+
+static bool leaves_yield;
 
 struct leaf_task {
     int (*work)(int socket, void *context);
     void *context;
     int parent_socket, leaf_socket;
 };
+
+void leaf_set_yielding(bool yields)
+{
+    leaves_yield = yields;
+}
+
+/* With autogroups, nice values count only within a session, and each session has one (sched(7)). */
+static void yield_to_others(void)
+{
+    const int niceness = MAX(getpriority(PRIO_PROCESS, 0), YIELDING_NICENESS);
+    CLEANUP(close_fd) int group = -1;
+
+    (void)setpriority(PRIO_PROCESS, 0, niceness);
+    if (setsid() > 0)
+        group = open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC);
+    if (group >= 0)
+        (void)dprintf(group, "%d", niceness);
+}
 
 static int run_leaf(void *context)
 {
@@ -34,6 +57,8 @@ static int run_leaf(void *context)
     /* The leaf sees the end of its parent on its own socket only if no other process, itself
      * included, has the parent's end open. */
     close_fd(&task->parent_socket);
+    if (leaves_yield)
+        yield_to_others();
     return task->work(task->leaf_socket, task->context);
 }
 

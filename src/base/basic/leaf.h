@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #include "base/basic/error.h"
@@ -26,6 +27,10 @@ enum leaf_life {
 /* Forks a child that runs `work(socket, context)` and exits with its result (0..255). "system". */
 int leaf_start(int (*work)(int socket, void *context), void *context, enum leaf_life life,
                struct leaf *ret_leaf, struct error *error);
+
+/* While this is set, new leaves get a lower priority, for work beside a running server. They still
+ * get a tenth of a busy processor. */
+void leaf_set_yielding(bool yields);
 
 /* Closes the socket and waits for the child to end. Returns its exit status, or a negative errno
  * (-ECHILD: a signal ended the child). */

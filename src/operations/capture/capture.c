@@ -271,12 +271,15 @@ static int return_device_memory(struct capture *capture, int resume_result,
  * processes back. */
 static int complete_snapshot(struct capture *capture, bool may_rehearse, struct error *error)
 {
-    int r = seal_snapshot(capture, error);
+    int r;
 
+    leaf_set_yielding(capture->request->leave_running);
+    r = seal_snapshot(capture, error);
     if (r == 0)
         r = capture_group_await_sealed(capture, error);
     if (r == 0)
         r = publish_snapshot(capture, error);
+    leaf_set_yielding(false);
     interrupt_set_limit(NULL, NULL);
     /* A snapshot that fails its rehearsal is deleted. */
     if (r == 0 && may_rehearse && capture->request->rehearse)

@@ -104,8 +104,10 @@ int capture_stage(struct capture *capture, struct error *error)
     /* The process that sends starts before descriptors of device memory are open here. The pause of
      * a source that continues must not grow by its work. With model files, most of the bulk data
      * will never be sent. */
+    leaf_set_yielding(request->leave_running);
     if (capture->models.set.count == 0)
         r = snapshot_writer_send_ahead(snapshot->writer, request->leave_running, &progress, error);
+    leaf_set_yielding(false);
     if (r == 0)
         r = make_image_directories(snapshot, error);
     if (r < 0)
