@@ -18,7 +18,7 @@ enum {
     /* A server may still be working on a request whose connection has broken. */
     PAUSE_ORDERED_USEC = 250000,
     BRIEF_LEAST_USEC = 2000000,
-    THROTTLED_FACTOR = 3,
+    BUSY_FACTOR = 3,       /* of the time for a job, if the store is busy with others */
     EXCUSED_SECONDS = 300, /* for all pauses of a job that the server asks for */
     SILENT_PAUSE_SECONDS = 5,
 };
@@ -141,16 +141,21 @@ static uint64_t choose_pause(const struct scheduler *scheduler, const struct run
     return pause + run->delay_seconds * UINT64_C(1000000);
 }
 
+static bool others_succeed(const struct scheduler *scheduler, const struct job *job,
+                           uint64_t now_usec)
+{
+    return scheduler->progress_usec > job->progress_usec &&
+           usec_since(scheduler->progress_usec, now_usec) < full_time(scheduler) / 2;
+}
+
 /* Returns for how long the job may fail as it has just done. */
 static uint64_t time_for_failures(const struct scheduler *scheduler, const struct job *job,
                                   uint64_t now_usec)
 {
     if (scheduler->health != STORE_HEALTHY)
         return time_unless_healthy(scheduler, brief_time(scheduler));
-    if (error_is(&job->error, "store-throttled") && scheduler->progress_usec > 0 &&
-        usec_since(scheduler->progress_usec, now_usec) < full_time(scheduler) / 2 &&
-        scheduler->progress_usec > job->progress_usec)
-        return THROTTLED_FACTOR * full_time(scheduler);
+    if (error_is(&job->error, "store-throttled") && others_succeed(scheduler, job, now_usec))
+        return BUSY_FACTOR * full_time(scheduler);
     return full_time(scheduler);
 }
 
@@ -251,6 +256,9 @@ void retry_check_deadline(struct scheduler *scheduler, struct job *job, uint64_t
     }
     if (scheduler->health == STORE_BROKEN || (scheduler->health == STORE_UNKNOWN && connecting))
         limit = time_unless_healthy(scheduler, 2 * brief_time(scheduler));
+    /* Buffers take an upload at once, and then it waits until a slow server has time for it. */
+    else if (job->command->verb == TRANSFER_OBJECT_PUT && others_succeed(scheduler, job, now_usec))
+        limit *= BUSY_FACTOR;
     if (waited < limit || alive)
         return;
     if (!job->error.code && connecting)

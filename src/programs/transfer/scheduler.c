@@ -8,6 +8,9 @@ enum {
     /* A client that reads nothing for so long has stopped: its jobs leave the width to others. */
     STOPPED_USEC = 100000,
     EVICT_USEC = 300000, /* after this also their connections, if others need them */
+    /* A server is behind if this share of the uploads has waited so long for its answer. */
+    BEHIND_SHARE = 8,
+    BEHIND_USEC = 1000000,
 };
 
 struct scheduler *scheduler_new(struct backend *backend, struct network *network,
@@ -211,13 +214,29 @@ static void evict_blocked(struct scheduler *scheduler, uint64_t now_usec)
     }
 }
 
+/* The buffers of each new connection take megabytes at once. That would look like a higher rate,
+ * and a slow server would get so many uploads that it answers none in time. */
+static bool server_is_behind(const struct scheduler *scheduler, uint64_t now_usec)
+{
+    unsigned unanswered = 0;
+
+    for (const struct job *job = scheduler->begun; job; job = job->next) {
+        const struct watch *watch = job->runs ? &job->runs->attempt.wire->watch : NULL;
+
+        unanswered +=
+            watch && watch->kind == WAIT_STORED && watch_waited_usec(watch, now_usec) > BEHIND_USEC;
+    }
+    return unanswered > scheduler->moving / BEHIND_SHARE;
+}
+
 static void adapt_width(struct scheduler *scheduler, uint64_t now_usec)
 {
     const struct paces *paces = &scheduler->network->paces;
     const struct width_sample sample = {.now_usec = now_usec,
                                         .work = scheduler->work,
                                         .jobs = scheduler->moving,
-                                        .more_wanted = scheduler->more_wanted,
+                                        .more_wanted = scheduler->more_wanted &&
+                                                       !server_is_behind(scheduler, now_usec),
                                         .delay_usec = paces_usual_usec(paces, WAIT_ANSWER)};
 
     width_observe(&scheduler->width, &sample);

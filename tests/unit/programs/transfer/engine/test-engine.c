@@ -383,6 +383,21 @@ static void test_a_stopped_client_is_no_timeout(void **state)
     assert_int_equal(transfer_counters(transfer)->requests, 2);
 }
 
+static void test_an_upload_waits_longer_while_others_succeed(void **state)
+{
+    struct transfer_request put = {.verb = TRANSFER_OBJECT_PUT, .object.digest = {"gate"}};
+    uint64_t begin;
+
+    (void)state;
+    start("test", 0, "4");
+    transfer_submit(channel, &put);
+    await_events("begin gate;", 1);
+    for (begin = clock_now_usec(); clock_seconds_since(begin) < 4.5; clock_sleep_msec(50))
+        free(read_tag("other"));
+    free(read_tag("open"));
+    expect_all(channel, 1, NULL);
+}
+
 static void test_the_queue_fails_with_the_first_job(void **state)
 {
     struct get gets[100];
@@ -552,6 +567,7 @@ int main(int argc, char **argv)
         TEST(test_single_requests_pass_the_queue),
         TEST(test_a_stopped_client_gives_its_connections_to_others),
         TEST(test_a_stopped_client_is_no_timeout),
+        TEST(test_an_upload_waits_longer_while_others_succeed),
         TEST(test_the_queue_fails_with_the_first_job),
         TEST(test_a_store_that_was_never_reached_fails_early),
         TEST(test_cancel_from_another_thread),
