@@ -37,14 +37,12 @@ def bar(y: int, way: str, seconds: float, longest: float) -> list[str]:
             text(BARS_LEFT + length + 6, y, f"{seconds:g} s", colour, ours)]
 
 
-def draw(record: dict[str, Any]) -> str:
-    longest = max(max(result["seconds"].values()) for result in record["results"])
-    title = f"Seconds on {record['hardware']}"
-    y = MARGIN + BAR_HEIGHT
-    parts = [text(MARGIN, y, title, bold=True)]
+def draw_section(record: dict[str, Any], y: int, longest: float) -> tuple[list[str], int]:
+    """The results of one machine below y, and where they end."""
+    y += BAR_HEIGHT
+    parts = [text(MARGIN, y, f"Seconds on {record['hardware']}", bold=True)]
     y += LINE
-    parts.append(text(MARGIN, y, f"Snapshots on {record['store']}. By hand: cuda-checkpoint and"
-                      f" CRIU. Measured on {record['date']}.", FAINT_TEXT))
+    parts.append(text(MARGIN, y, f"{record['method']} Measured on {record['date']}.", FAINT_TEXT))
     for result in record["results"]:
         y += GAP
         parts += [text(MARGIN, y + LINE, result["workload"], bold=True),
@@ -52,6 +50,16 @@ def draw(record: dict[str, Any]) -> str:
         for row, (way, seconds) in enumerate(result["seconds"].items(), 1):
             parts += bar(y + row * LINE, way, seconds, longest)
         y += max(2, len(result["seconds"])) * LINE
+    return parts, y
+
+
+def draw(records: list[dict[str, Any]]) -> str:
+    longest = max(max(result["seconds"].values()) for record in records for result in record["results"])
+    title = "Seconds on " + ", and on ".join(record["hardware"] for record in records)
+    parts, y = [], -MARGIN
+    for record in records:
+        section, y = draw_section(record, y + 2 * MARGIN, longest)
+        parts += section
     height = y + MARGIN
     return "\n".join([
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}"'

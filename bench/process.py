@@ -150,7 +150,8 @@ def make_parser(usage, megabytes, rounds=3, place="/var/tmp"):
     parser = argparse.ArgumentParser(description=usage.splitlines()[0])
     parser.add_argument("--bin", required=True)
     parser.add_argument("--criu", required=True)
-    parser.add_argument("--megabytes", type=int, default=megabytes)
+    if megabytes:
+        parser.add_argument("--megabytes", type=int, default=megabytes)
     parser.add_argument("--rounds", type=int, default=rounds)
     parser.add_argument("--place", default=place, help="where the snapshots lie")
     return parser

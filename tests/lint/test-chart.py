@@ -6,7 +6,7 @@ import sys
 
 from harness import SOURCE, equal
 
-RECORD = json.loads((SOURCE / "bench/headline.json").read_text())
+RECORD, ENGINE_RECORD = json.loads((SOURCE / "bench/headline.json").read_text())
 
 
 def draw(*arguments):
@@ -14,9 +14,9 @@ def draw(*arguments):
                           stdin=subprocess.DEVNULL, text=True, capture_output=True, check=False)
 
 
-def section_of_gpus():
+def section_of(title):
     page = (SOURCE / "docs/performance.md").read_text()
-    return page.partition("\n## GPU workloads on one machine\n")[2].partition("\n#")[0]
+    return page.partition(f"\n## {title}\n")[2].partition("\n#")[0]
 
 
 def times_of_table(section):
@@ -41,7 +41,7 @@ def test_chart_is_current():
 
 def test_page_has_the_results():
     """docs/performance.md has the recorded times, and their hardware, store, date and cases"""
-    section = section_of_gpus()
+    section = section_of("GPU workloads on one machine")
     times = times_of_table(section)
     for result in RECORD["results"]:
         equal(times.get((result["workload"], result["step"])), result["seconds"])
@@ -49,6 +49,12 @@ def test_page_has_the_results():
     facts += [f"`{result['cases']}`" for result in RECORD["results"]]
     words = " ".join(section.lower().split())
     equal([fact for fact in facts if fact.lower() not in words], [])
+
+
+def test_page_has_the_results_without_a_gpu():
+    section = section_of("An engine beside its rivals")
+    facts = [f"| {seconds} s |" for result in ENGINE_RECORD["results"] for seconds in result["seconds"].values()]
+    equal([fact for fact in [*facts, ENGINE_RECORD["date"]] if fact not in section], [])
 
 
 def test_other_file_is_refused():
