@@ -40,7 +40,7 @@ def call_engine(method: str, path: str, body: object, port: int) -> Any:
     """The answer; None while there is none, or it is no success."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=START_SECONDS)
     try:
-        connection.request(method, path, body and json.dumps(body), {"content-type": "application/json"})
+        connection.request(method, path, json.dumps(body) if body else None, {"content-type": "application/json"})
         response = connection.getresponse()
         return json.loads(response.read() or "true") if response.status < 300 else None
     except ConnectionError:
