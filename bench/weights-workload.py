@@ -3,7 +3,7 @@
 
   weights-workload.py transformers FOLDER        in private memory; answers with tokens and a digest
   weights-workload.py device FOLDER              in device memory; answers with a digest
-  weights-workload.py copies FOLDER MEGABYTES    that much of them, no part twice; "ok N" if they are unchanged
+  weights-workload.py host FOLDER                in private memory, without PyTorch; answers with a checksum
 """
 import ctypes
 import hashlib
@@ -18,7 +18,6 @@ import zlib
 from collections.abc import Callable
 from typing import BinaryIO
 
-PIECE = 1 << 20
 DEVICE_ALIGNMENT = 512  # that of PyTorch's allocator
 Answer = Callable[[], str]
 
@@ -84,26 +83,17 @@ def load_device(folder: str) -> Answer:
     return answer
 
 
-def load_copies(folder: str, megabytes: str) -> Answer:
-    """Copy N has N xored into each mantissa, so it compresses like the first and shares nothing with it."""
-    memory = mmap.mmap(-1, int(megabytes) * PIECE, mmap.MAP_PRIVATE)
+def load_host(folder: str) -> Answer:
     with open(f"{folder}/model.safetensors", "rb") as file:
         ranges = tensor_ranges(file)
-        pieces = sum(length for _, length in ranges) // PIECE
-        if int(megabytes) > pieces << 7:
-            sys.exit(f"this model gives at most {pieces << 7} MiB")
-        for number in range(int(megabytes)):
-            copy, place = divmod(number, pieces)
-            file.seek(ranges[0][0] + place * PIECE)
-            piece = bytearray(file.read(PIECE))
-            piece[::2] = piece[::2].translate(bytes(value ^ copy for value in range(256)))
-            memory.write(piece)
-    checksum, numbers = zlib.crc32(memory), itertools.count(1)
-    return lambda: f"ok {next(numbers)}" if zlib.crc32(memory) == checksum else "FAIL: the memory has changed"
+        memory = mmap.mmap(-1, sum(length for _, length in ranges), mmap.MAP_PRIVATE)
+        file.seek(ranges[0][0])
+        file.readinto(memory)
+    return lambda: str(zlib.crc32(memory))
 
 
 LOADERS: dict[str, Callable[..., Answer]] = {
-    "transformers": load_transformers, "device": load_device, "copies": load_copies}
+    "transformers": load_transformers, "device": load_device, "host": load_host}
 
 
 def main() -> None:
