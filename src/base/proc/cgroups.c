@@ -12,6 +12,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/maps.h"
 #include "base/proc/parse.h"
 
 enum { CGROUP_TEXT_MAXIMUM = 1 << 20 };
@@ -191,6 +192,13 @@ uint64_t cgroup_memory_left(pid_t pid)
         }
     }
     return least;
+}
+
+uint64_t memory_usable(void)
+{
+    const uint64_t machine = memory_available(), group = cgroup_memory_left(getpid());
+
+    return machine < group ? machine : group;
 }
 
 uint64_t cgroup_tasks_left(pid_t pid)

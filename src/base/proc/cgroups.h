@@ -19,6 +19,10 @@ char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
  * control groups, or of a parent group, is reached. UINT64_MAX: there is no limit. */
 uint64_t cgroup_memory_left(pid_t pid);
 
+/* Returns how much more memory this process can have: the less of that, and of memory_available().
+ */
+uint64_t memory_usable(void);
+
 /* Returns how many more processes and threads the control group of a process permits (pids.max).
  * Its parent groups don't count. UINT64_MAX: there is no limit. */
 uint64_t cgroup_tasks_left(pid_t pid);

@@ -7,7 +7,9 @@
 #include <linux/magic.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -15,6 +17,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "data/copy/collapse.h"
 #include "data/copy/engine.h"
 
 enum {
@@ -23,6 +26,9 @@ enum {
     TRIAL_USEC = 200000,        /* the speed is not judged earlier */
     DISK_THREADS = 8,           /* they wait for the disk, and need no processor */
     READ_STEP = 256 << 10,      /* bytes between two calls of `arrived` */
+    SAMPLE_USEC = 50000,
+    SAMPLE_BYTES = 64 << 20,
+    SAMPLE_READ_MAXIMUM = 8 << 20,
 };
 
 struct file_blobs {
@@ -96,9 +102,8 @@ static void close_file_blob(struct blob *blob)
     free(file);
 }
 
-/* True if that is unknown. A read with RWF_NOWAIT would show the same as mincore(2), but start a
- * readahead. */
-static bool is_in_page_cache(int fd, uint64_t offset)
+/* A read with RWF_NOWAIT would show the same as mincore(2), but start a readahead. */
+bool file_page_is_cached(int fd, uint64_t offset)
 {
     const size_t page = (size_t)sysconf(_SC_PAGESIZE);
     void *map = mmap(NULL, page, PROT_NONE, MAP_SHARED, fd, (off_t)(offset / page * page));
@@ -111,9 +116,49 @@ static bool is_in_page_cache(int fd, uint64_t offset)
     return cached & 1;
 }
 
+static bool is_sample_complete(const struct read_sample *sample)
+{
+    return sample->usec >= SAMPLE_USEC || sample->bytes >= SAMPLE_BYTES;
+}
+
+/* The reads grow, because a slow disk needs long for one that keeps a fast disk busy. Where direct
+ * I/O is refused, as by an older tmpfs, the page cache is the storage. */
+bool read_sample_add(struct read_sample *sample, int fd, uint64_t start, uint64_t end)
+{
+    CLEANUP(free_ptr) char *buffer = aligned_alloc(HUGE_PAGE, SAMPLE_READ_MAXIMUM);
+    const int flags = fcntl(fd, F_GETFL);
+
+    if (!buffer || flags < 0)
+        return false;
+    (void)madvise(buffer, SAMPLE_READ_MAXIMUM, MADV_HUGEPAGE);
+    (void)fcntl(fd, F_SETFL, flags | O_DIRECT);
+    for (uint64_t offset = roundup(start, COPY_ALIGNMENT);
+         !is_sample_complete(sample) && offset + DIRECT_MINIMUM <= end;) {
+        const size_t length =
+            MIN(MIN(MAX(sample->bytes, DIRECT_MINIMUM), SAMPLE_READ_MAXIMUM), end - offset) /
+            COPY_ALIGNMENT * COPY_ALIGNMENT;
+        uint64_t begun;
+
+        memset(buffer, 0, length); /* new pages would take longer than a fast disk */
+        begun = clock_now_usec();
+        if (pread(fd, buffer, length, (off_t)offset) != (ssize_t)length)
+            break;
+        sample->usec += clock_now_usec() - begun;
+        sample->bytes += length;
+        offset += length;
+    }
+    (void)fcntl(fd, F_SETFL, flags);
+    return is_sample_complete(sample);
+}
+
+double read_sample_rate(const struct read_sample *sample)
+{
+    return (double)sample->bytes * 1e6 / (double)(sample->usec + 1);
+}
+
 bool blob_file_is_cold(const struct blob *blob, uint64_t offset)
 {
-    return ((const struct file_blob *)blob)->direct >= 0 && !is_in_page_cache(blob->fd, offset);
+    return ((const struct file_blob *)blob)->direct >= 0 && !file_page_is_cached(blob->fd, offset);
 }
 
 unsigned blob_file_threads(const struct blob *blob, uint64_t offset, enum blob_access access)
@@ -230,12 +275,13 @@ static int start_file_read(struct blob_queue *base, struct blob_io *io)
 
     if (io->offset > INT64_MAX) /* beyond the end of any file, but pread(2) refuses it */
         return 0;
-    if (queue->access == BLOB_AHEAD && is_in_page_cache(file->base.fd, io->offset + io->length - 1))
+    if (queue->access == BLOB_AHEAD &&
+        file_page_is_cached(file->base.fd, io->offset + io->length - 1))
         io->done = io->length;
     if (queue->access >= BLOB_DIRECT && file->direct >= 0 &&
         disk_is_fast((struct file_blobs *)base->blobs, io->length) &&
         io->length >= DIRECT_MINIMUM &&
-        !is_in_page_cache(file->base.fd, io->offset + io->length / 2))
+        !file_page_is_cached(file->base.fd, io->offset + io->length / 2))
         return start_direct_read(queue, file->direct, io);
     return read_in_steps(io);
 }

@@ -26,3 +26,18 @@ bool blob_file_is_cold(const struct blob *blob, uint64_t offset);
 /* `threads` of `struct blob_ops` for such a blob, judged by whether the byte at `offset` is in the
  * page cache. */
 unsigned blob_file_threads(const struct blob *blob, uint64_t offset, enum blob_access access);
+
+/* Whether the page of a file at `offset` is in the page cache. True if that is unknown. */
+bool file_page_is_cached(int fd, uint64_t offset);
+
+/* Reads of files past the page cache, to find out how fast their storage is. Zero at first. */
+struct read_sample {
+    uint64_t bytes, usec;
+};
+
+/* Reads a file from `start` on, at most up to `end`. Returns true once the sample is large enough,
+ * which takes about a twentieth of a second. No other thread may use `fd` meanwhile. */
+bool read_sample_add(struct read_sample *sample, int fd, uint64_t start, uint64_t end);
+
+/* Returns bytes per second, or 0 if nothing could be read. */
+double read_sample_rate(const struct read_sample *sample);

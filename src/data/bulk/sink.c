@@ -12,7 +12,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/bulk/shard-writer.h"
-#include "data/pack/write/journal.h"
+#include "data/pack/write/stream.h"
 
 enum { EXTENTS_READ = 256 };
 
@@ -34,7 +34,9 @@ struct shard_output {
     struct compressor compressor;
     struct extent *extents;
     size_t count;
-    struct journal *journal; /* may be NULL */
+    struct shard_stream *stream;        /* instead of `writer`; or NULL */
+    const struct bulk_matcher *matcher; /* may be NULL */
+    void *matching;                     /* its state for this thread */
 };
 
 static int open_shard(void *endpoint, unsigned thread, void **ret_context, struct error *error)
@@ -55,7 +57,10 @@ static int open_shard(void *endpoint, unsigned thread, void **ret_context, struc
                                  .shard = shard,
                                  .writer = writer,
                                  .compression = bulk_writer_compression(sink->bulk),
-                                 .journal = bulk_writer_journal(sink->bulk)};
+                                 .stream = bulk_writer_stream(sink->bulk),
+                                 .matcher = bulk_writer_matcher(sink->bulk)};
+    if (end->matcher)
+        end->matching = end->matcher->open(end->matcher->context);
     end->writer.measures = end->compression == COMPRESSION_AUTO;
     *ret_context = end;
     return 0;
@@ -65,8 +70,10 @@ static void *provide_buffer(void *context, size_t size)
 {
     struct shard_output *end = context;
 
-    /* Data can be read directly into the shard only if it is stored unchanged. */
-    return end->compression == COMPRESSION_NONE ? shard_writer_buffer(&end->writer, size) : NULL;
+    /* Data can be read directly into the shard only if it is stored there unchanged. */
+    return end->compression == COMPRESSION_NONE && !end->stream
+               ? shard_writer_buffer(&end->writer, size)
+               : NULL;
 }
 
 static int record_extents(struct shard_output *end)
@@ -104,43 +111,79 @@ static int compress_piece(struct shard_output *end, const void *data, struct ext
     return 0;
 }
 
-static int write_piece(struct shard_output *end, struct copy_request *request,
-                       struct extent *extent)
+static int append_blocks(struct shard_output *end, const void *blocks, struct extent *extent,
+                         struct error *error)
 {
-    int r = compress_piece(end, request->buffer, extent);
-    const void *blocks = extent->form == EXTENT_PLAIN ? request->buffer : end->compressor.output;
+    int r;
 
-    if (r < 0 || digest_bytes(blocks, extent_padded(extent), &extent->digest) < 0)
-        return -ENOMEM;
     extent->shard = end->shard;
+    if (end->stream) {
+        extent->offset = shard_stream_length(end->stream, end->shard);
+        return shard_stream_append(end->stream, end->shard, end->writer.fd, blocks,
+                                   extent_padded(extent), error);
+    }
     extent->offset = end->writer.offset;
     r = shard_writer_append(&end->writer, blocks, extent_padded(extent));
-    return r < 0 ? error_set(&request->error, copy_write_code(r, "snapshot-write"), r,
-                             "Can't write bulk data")
-                 : 0;
+    return r < 0
+               ? error_set(error, copy_write_code(r, "snapshot-write"), r, "Can't write bulk data")
+               : 0;
+}
+
+static int add_output_extent(struct shard_output *end, const struct extent *extent)
+{
+    if (ARRAY_GROW(end->extents, end->count) < 0)
+        return -ENOMEM;
+    end->extents[end->count++] = *extent;
+    return 0;
+}
+
+/* Stores the memory of a piece from `start` to `stop`. `data` is that of the whole piece. */
+static int store_part(struct shard_output *end, const struct extent *piece, const char *data,
+                      uint64_t start, uint64_t stop, struct error *error)
+{
+    struct extent extent = {
+        .kind = piece->kind, .owner = piece->owner, .start = start, .length = stop - start};
+    const void *blocks = data + (start - piece->start);
+    int r;
+
+    if (start == stop)
+        return 0;
+    r = compress_piece(end, blocks, &extent);
+    if (extent.form != EXTENT_PLAIN)
+        blocks = end->compressor.output;
+    if (r < 0 || digest_bytes(blocks, extent_padded(&extent), &extent.digest) < 0)
+        return -ENOMEM;
+    r = append_blocks(end, blocks, &extent, error);
+    return r < 0 ? r : add_output_extent(end, &extent);
 }
 
 static int submit_piece(void *context, struct copy_request *request)
 {
     struct shard_output *end = context;
-    struct extent extent = end->sink->identify(end->sink->context, request->object);
-    int r;
+    struct extent piece = end->sink->identify(end->sink->context, request->object);
+    const struct extent *references = NULL;
+    size_t count = 0;
+    uint64_t next;
 
-    extent.start += request->offset;
-    extent.length = request->length;
-    extent.form = EXTENT_ZERO;
-    r = request->zero ? 0 : write_piece(end, request, &extent);
-    if (r == 0 && ARRAY_GROW(end->extents, end->count) < 0)
-        r = -ENOMEM;
-    if (r < 0)
-        return r;
-    end->extents[end->count++] = extent;
-    if (extent.form != EXTENT_ZERO) {
-        const struct stored_extent stored = stored_extent_of(&extent);
+    next = piece.start += request->offset;
+    piece.length = request->length;
+    piece.form = EXTENT_ZERO;
+    if (request->zero)
+        return add_output_extent(end, &piece);
+    if (end->matcher && piece.kind != EXTENT_FILE)
+        count = end->matcher->match(end->matching, &piece, request->buffer, &references);
+    for (size_t i = 0; i < count; i++) {
+        int r =
+            store_part(end, &piece, request->buffer, next, references[i].start, &request->error);
 
-        journal_add(end->journal, &stored);
+        if (r == 0)
+            r = add_output_extent(end, &references[i]);
+        if (r < 0)
+            return r;
+        next = references[i].start + references[i].length;
     }
-    return 0;
+    return store_part(end, &piece, request->buffer, next, piece.start + piece.length,
+                      &request->error);
 }
 
 /* The leaf process ends after the job, and its memory with it: the extents of each range are
@@ -159,6 +202,8 @@ static void close_shard(void *context)
 {
     struct shard_output *end = context;
 
+    if (end->matcher)
+        end->matcher->close(end->matching);
     shard_writer_done(&end->writer);
     compressor_done(&end->compressor);
     free(end->extents);

@@ -3,7 +3,8 @@
  * A sink of the copy engine that writes objects to the shards of a snapshot. Each thread appends to
  * its own shard, and calculates the checksum of a piece while it is still in the cache of the
  * processor. The job runs in a leaf process. It records the extents in a file in memory, which the
- * process that owns the snapshot reads afterwards.
+ * process that owns the snapshot reads afterwards. The bulk writer may name a stream for the
+ * shards, and a matcher that keeps weights out of them.
  */
 #pragma once
 

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/basic/array.h"
@@ -14,6 +15,7 @@
 #include "base/basic/text.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
+#include "data/pack/write/stream.h"
 
 struct bulk_writer {
     int directory;
@@ -21,7 +23,8 @@ struct bulk_writer {
     bool lent[MANIFEST_SHARDS_MAXIMUM];
     unsigned count;
     enum compression compression;
-    struct journal *journal;
+    struct shard_stream *stream;
+    const struct bulk_matcher *matcher;
     struct extent *extents; /* in any order, because several threads and devices write them */
     size_t extent_count;
     bool finished; /* the index is written */
@@ -70,14 +73,44 @@ enum compression bulk_writer_compression(const struct bulk_writer *writer)
     return writer->compression;
 }
 
-void bulk_writer_set_journal(struct bulk_writer *writer, struct journal *journal)
+void bulk_writer_set_stream(struct bulk_writer *writer, struct shard_stream *stream)
 {
-    writer->journal = journal;
+    writer->stream = stream;
 }
 
-struct journal *bulk_writer_journal(const struct bulk_writer *writer)
+struct shard_stream *bulk_writer_stream(const struct bulk_writer *writer)
 {
-    return writer->journal;
+    return writer->stream;
+}
+
+void bulk_writer_set_matcher(struct bulk_writer *writer, const struct bulk_matcher *matcher)
+{
+    writer->matcher = matcher;
+}
+
+const struct bulk_matcher *bulk_writer_matcher(const struct bulk_writer *writer)
+{
+    return writer->matcher;
+}
+
+int bulk_writer_take_references(struct bulk_writer *writer, struct extent **ret_references,
+                                size_t *ret_count, struct error *error)
+{
+    struct extent *references = calloc(writer->extent_count + 1, sizeof *references);
+    size_t count = 0, kept = 0;
+
+    if (!references)
+        return error_set(error, "out-of-memory", ENOMEM, "Too many extents in a snapshot");
+    for (size_t i = 0; i < writer->extent_count; i++) {
+        if (writer->extents[i].form == EXTENT_MODEL)
+            references[count++] = writer->extents[i];
+        else
+            writer->extents[kept++] = writer->extents[i];
+    }
+    writer->extent_count = kept;
+    *ret_references = references;
+    *ret_count = count;
+    return 0;
 }
 
 static int add_shard(struct bulk_writer *writer, struct error *error)
@@ -159,15 +192,19 @@ int bulk_writer_add(struct bulk_writer *writer, const struct extent *extent, str
     return 0;
 }
 
-/* Extends a shard to whole blocks. The added bytes are zero. */
-static int complete_shard(int fd, uint64_t *ret_size)
+/* Extends a shard to whole blocks, and to the length that it has in a stream. The added bytes are
+ * zero. */
+static int complete_shard(const struct bulk_writer *writer, unsigned shard, uint64_t *ret_size)
 {
+    const int fd = writer->shards[shard];
     struct stat st;
     uint64_t size;
 
     if (fstat(fd, &st) < 0)
         return -errno;
     size = ((uint64_t)st.st_size + EXTENT_ALIGNMENT - 1) & ~(uint64_t)(EXTENT_ALIGNMENT - 1);
+    if (writer->stream)
+        size = MAX(size, shard_stream_length(writer->stream, shard));
     if (size != (uint64_t)st.st_size && ftruncate(fd, (off_t)size) < 0)
         return -errno;
     *ret_size = size;
@@ -188,7 +225,7 @@ int bulk_writer_finish(struct bulk_writer *writer, struct error *error)
     if (writer->finished)
         return 0;
     for (unsigned i = 0; i < writer->count; i++) {
-        r = complete_shard(writer->shards[i], &sizes[i]);
+        r = complete_shard(writer, i, &sizes[i]);
         if (r < 0)
             return report_write_error(r, "complete a file of bulk data", error);
     }

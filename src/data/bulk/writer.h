@@ -16,7 +16,7 @@
 #include "data/format/layout.h"
 
 struct bulk_writer;
-struct journal;
+struct shard_stream;
 
 /* Creates the directory `bulk` beneath `directory`, which remains the caller's and must outlive the
  * writer. "snapshot-write", "disk-full". */
@@ -26,10 +26,30 @@ int bulk_writer_new(int directory, struct bulk_writer **ret_writer, struct error
 void bulk_writer_set_compression(struct bulk_writer *writer, enum compression compression);
 enum compression bulk_writer_compression(const struct bulk_writer *writer);
 
-/* For shards that are sent to an object store: jobs that start later announce their extents in the
- * journal, which must outlive the writer. By default it is NULL. */
-void bulk_writer_set_journal(struct bulk_writer *writer, struct journal *journal);
-struct journal *bulk_writer_journal(const struct bulk_writer *writer);
+/* For shards that are sent to an object store: jobs that start later write to the stream instead of
+ * the files. It must outlive the writer. By default it is NULL. */
+void bulk_writer_set_stream(struct bulk_writer *writer, struct shard_stream *stream);
+struct shard_stream *bulk_writer_stream(const struct bulk_writer *writer);
+
+/* Finds memory that model files have, before it is stored. It runs in the threads of a job. */
+struct bulk_matcher {
+    void *(*open)(void *context); /* returns the state of a thread */
+    /* Returns the number of extents of the form EXTENT_MODEL within `piece`. They are sorted, and
+     * valid until the next call. */
+    size_t (*match)(void *thread, const struct extent *piece, const void *data,
+                    const struct extent **ret_references);
+    void (*close)(void *thread);
+    void *context;
+};
+
+/* For jobs that start later; NULL, the default: they store all. `matcher` must outlive them. */
+void bulk_writer_set_matcher(struct bulk_writer *writer, const struct bulk_matcher *matcher);
+const struct bulk_matcher *bulk_writer_matcher(const struct bulk_writer *writer);
+
+/* Removes the extents that a matcher has found, and returns them. The caller frees them, and has to
+ * register others for their memory. "out-of-memory". */
+int bulk_writer_take_references(struct bulk_writer *writer, struct extent **ret_references,
+                                size_t *ret_count, struct error *error);
 
 /* Lends `count` shards with consecutive numbers, from `ret_first` on, to one job. No other job gets
  * them before they are returned, so jobs that run at the same time never write to the same file.

@@ -6,12 +6,13 @@
 
 enum compression {
     COMPRESSION_NONE,
-    COMPRESSION_LZ4,  /* a block of LZ4, without a frame */
-    COMPRESSION_ZSTD, /* a frame of Zstandard (RFC 8878) */
-    COMPRESSION_AUTO, /* as a setting only: compressor_choose() decides for each piece */
+    COMPRESSION_LZ4,        /* a block of LZ4, without a frame */
+    COMPRESSION_ZSTD,       /* a frame of Zstandard (RFC 8878) */
+    COMPRESSION_AUTO,       /* as a setting only: compressor_choose() decides for each piece */
+    COMPRESSION_AUTO_DENSE, /* only for chunks: the same, where bytes cost more than processors */
 };
 
-/* "none", "lz4", "zstd" and "auto", in the order of the values, and NULL. */
+/* "none", "lz4", "zstd" and "auto", in the order of the first values, and NULL. */
 extern const char *const compression_names[];
 
 /* Returns the value with this name. COMPRESSION_NONE for any other text, and for NULL. */

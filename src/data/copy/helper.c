@@ -43,6 +43,7 @@ struct helper {
     /* See helper_require_progress(). */
     const char *name;
     unsigned stall_seconds;
+    const atomic_uint_least64_t *waits; /* may be NULL */
 };
 
 struct helper_task {
@@ -144,6 +145,16 @@ int helper_poll(struct helper *helper, const struct progress *progress)
     return helper->ended;
 }
 
+void helper_excuse_waits(struct helper *helper, const atomic_uint_least64_t *counter)
+{
+    helper->waits = counter;
+}
+
+static uint64_t count_signs_of_life(const struct helper *helper)
+{
+    return helper->done + (helper->waits ? *helper->waits : 0);
+}
+
 int helper_await(struct helper *helper, int fd, const struct progress *progress,
                  struct error *error)
 {
@@ -152,7 +163,7 @@ int helper_await(struct helper *helper, int fd, const struct progress *progress,
     uint64_t stalled_usec = 0;
 
     while (!helper->ended && !waits[1].revents) {
-        const uint64_t begun = clock_now_usec(), done = helper->done;
+        const uint64_t begun = clock_now_usec(), signs = count_signs_of_life(helper);
         uint64_t waited;
         int r = interrupt_check(error);
 
@@ -174,7 +185,7 @@ int helper_await(struct helper *helper, int fd, const struct progress *progress,
         /* After a much longer wait than requested, this process was stopped, probably together with
          * the helper. That time does not count. */
         waited = clock_now_usec() - begun;
-        if (helper->done != done)
+        if (count_signs_of_life(helper) != signs)
             stalled_usec = 0;
         else if (waited < STOPPED_USEC)
             stalled_usec += waited;

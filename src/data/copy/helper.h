@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <stdatomic.h>
 #include <stddef.h>
 
 #include "base/basic/error.h"
@@ -29,6 +30,9 @@ int helper_start(helper_work work, void *context, enum helper_progress progress,
  * (0: never). They kill the process then, and fail with "helper-hung". `name` begins the message,
  * and must be a constant. */
 void helper_require_progress(struct helper *helper, const char *name, unsigned seconds);
+
+/* Time in which `counter` grows does not count then: the work waits for something else. */
+void helper_excuse_waits(struct helper *helper, const atomic_uint_least64_t *counter);
 
 /* Processes the messages that have arrived, without blocking. Returns 1 when the work has ended and
  * helper_finish() should be called, else 0. */

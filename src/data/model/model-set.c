@@ -2,6 +2,7 @@
 #include "data/model/model-set.h"
 
 #include "base/basic/cleanup.h"
+#include "data/model/listing.h"
 
 uint64_t model_set_tensor_bytes(const struct model_set *set)
 {
@@ -11,6 +12,11 @@ uint64_t model_set_tensor_bytes(const struct model_set *set)
         for (size_t k = 0; k < set->files[i].tensor_count; k++)
             bytes += set->files[i].tensors[k].length;
     return bytes;
+}
+
+bool model_set_last_form(const struct model_set *set)
+{
+    return model_file_is_consolidated(set->files[set->count - 1].path);
 }
 
 void model_file_done(struct model_file *file)

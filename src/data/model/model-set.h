@@ -2,6 +2,7 @@
 /* The open model files in which a checkpoint looks for the weights of a workload. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -26,6 +27,10 @@ struct model_set {
 
 /* Returns the sum of the lengths of all tensors. */
 uint64_t model_set_tensor_bytes(const struct model_set *set);
+
+/* A folder may have the same weights twice. Returns whether the last file of a set is consolidated.
+ * If both forms fit, references go to that one, because downloads rarely leave it out. */
+bool model_set_last_form(const struct model_set *set);
 
 void model_file_done(struct model_file *file);
 void model_set_done(struct model_set *set);

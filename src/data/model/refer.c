@@ -4,11 +4,9 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/stat.h>
 
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/bulk/model-rest.h"
 #include "data/copy/helper.h"
 #include "data/model/listing.h"
 #include "data/model/rewrite.h"
@@ -16,16 +14,10 @@
 
 enum { PASSES = 3 }; /* two of the search, and the rewrite */
 
-/* A restore reads all of each file that it refers to, and depends on its volume. That pays if the
- * references are at least these parts of the file, and of the bulk data. */
-enum { PART_OF_FILE = 2, PART_OF_BULK = 20 };
-
 /* What the leaf process has found. The references themselves are in a file. */
 struct search_result {
     size_t reference_count;
-    struct found_weights weights;
-    bool used[MANIFEST_MODELS_MAXIMUM]; /* by the numbers in the set */
-    struct digest rests[MANIFEST_MODELS_MAXIMUM];
+    struct model_verdict verdict;
 };
 
 struct referral {
@@ -57,36 +49,6 @@ static void report_pass(void *context, uint64_t done, uint64_t total)
     progress_update(pass->whole,
                     pass->number * pass->bytes + (uint64_t)(share * (double)pass->bytes),
                     PASSES * pass->bytes);
-}
-
-/* The snapshot could not be restored with a file that was written during the search. */
-static int check_model_unchanged(const struct model_file *file, const struct stat *before,
-                                 struct error *error)
-{
-    struct stat now;
-
-    if (fstat(file->fd, &now) == 0 && (uint64_t)now.st_size == file->bytes &&
-        now.st_ctim.tv_sec == before->st_ctim.tv_sec &&
-        now.st_ctim.tv_nsec == before->st_ctim.tv_nsec)
-        return 0;
-    (void)error_set(error, "model-changed", 0,
-                    "The model file '%s' has changed during the checkpoint", file->path);
-    return -ESTALE;
-}
-
-static int digest_model_rest(const struct referral *referral, const struct extent *references,
-                             uint32_t number, struct error *error)
-{
-    const struct model_file *file = &referral->set->files[number];
-    CLEANUP(error_done) struct error own = ERROR_INIT;
-    int r = model_rest_digest(references, referral->result->reference_count, number, file->fd,
-                              file->bytes, 0, &referral->result->rests[number], &own);
-
-    if (error_is(&own, "copy-read"))
-        return error_set(error, "model-changed", r, "Can't read the model file '%s'", file->path);
-    if (r < 0)
-        error_move(error, &own);
-    return r;
 }
 
 static uint64_t sum_references(const struct extent *references, size_t count)
@@ -125,9 +87,7 @@ static int search_best_form(const struct referral *referral, const struct progre
     const struct progress silent[2] = {0};
     CLEANUP(free_ptr) struct extent *others = NULL;
     size_t other_count = 0;
-    /* At a tie the other form wins, because downloads rarely leave that out. It is sorted last. */
-    const bool first =
-        model_file_is_consolidated(referral->set->files[referral->set->count - 1].path);
+    const bool first = model_set_last_form(referral->set); /* it wins a tie */
     int r = search_form(referral, first, progress, references, count, error);
 
     if (r == 0)
@@ -140,28 +100,6 @@ static int search_best_form(const struct referral *referral, const struct progre
     return r;
 }
 
-static void keep_paying_references(const struct referral *referral, struct extent *references)
-{
-    struct search_result *result = referral->result;
-    uint64_t of_file[MANIFEST_MODELS_MAXIMUM] = {0}, referred = 0;
-    size_t kept = 0;
-
-    for (size_t i = 0; i < result->reference_count; i++)
-        of_file[references[i].shard] += references[i].length;
-    for (size_t i = 0; i < referral->set->count; i++) {
-        result->used[i] = of_file[i] > referral->set->files[i].bytes / PART_OF_FILE;
-        result->weights.found += of_file[i];
-        referred += result->used[i] ? of_file[i] : 0;
-    }
-    if (referred < referral->bytes / PART_OF_BULK)
-        memset(result->used, 0, sizeof result->used);
-    for (size_t i = 0; i < result->reference_count; i++)
-        if (result->used[references[i].shard])
-            references[kept++] = references[i];
-    result->reference_count = kept;
-    result->weights.referred = sum_references(references, kept);
-}
-
 static int search_in_leaf(void *context, const struct progress *progress, struct error *error)
 {
     const struct referral *referral = context;
@@ -169,24 +107,16 @@ static int search_in_leaf(void *context, const struct progress *progress, struct
     struct search_result *result = referral->result;
     struct pass_progress passes[] = {{progress, 0, referral->bytes},
                                      {progress, 1, referral->bytes}};
-    CLEANUP(free_ptr) struct stat *before = allocate(set->count * sizeof *before);
     CLEANUP(free_ptr) struct extent *references = NULL;
     int r;
 
-    for (size_t i = 0; i < set->count; i++)
-        (void)fstat(set->files[i].fd, &before[i]); /* a failure will look like a change */
+    model_verdict_begin(&result->verdict, set);
     r = search_best_form(
         referral, (const struct progress[]){{report_pass, &passes[0]}, {report_pass, &passes[1]}},
         &references, &result->reference_count, error);
     if (r == 0)
-        keep_paying_references(referral, references);
-    for (uint32_t i = 0; r == 0 && i < set->count; i++) {
-        if (!result->used[i])
-            continue;
-        r = digest_model_rest(referral, references, i, error);
-        if (r == 0)
-            r = check_model_unchanged(&set->files[i], &before[i], error);
-    }
+        r = model_verdict_make(&result->verdict, set, references, result->reference_count,
+                               referral->bytes, error);
     if (r < 0)
         return r;
     r = file_write_all(referral->references, references,
@@ -194,7 +124,6 @@ static int search_in_leaf(void *context, const struct progress *progress, struct
     return r < 0 ? error_set(error, "system", r, "Can't record the weights that were found") : 0;
 }
 
-/* The snapshot lists only the files that it refers to, so their numbers change. */
 static int apply_references(const struct referral *referral, struct bulk_writer *writer,
                             const struct progress *progress, struct error *error)
 {
@@ -202,20 +131,14 @@ static int apply_references(const struct referral *referral, struct bulk_writer 
     const size_t size = result->reference_count * sizeof(struct extent);
     struct extent *references =
         mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, referral->references, 0);
-    uint32_t numbers[MANIFEST_MODELS_MAXIMUM] = {0};
+    size_t kept;
     int r;
 
     if (references == MAP_FAILED)
         return error_set(error, "system", errno, "Can't read the weights that were found");
-    for (size_t i = 0; i < referral->set->count; i++) {
-        const struct model_file *file = &referral->set->files[i];
-
-        if (result->used[i])
-            numbers[i] = bulk_writer_add_model(writer, file->path, file->bytes, &result->rests[i]);
-    }
-    for (size_t i = 0; i < result->reference_count; i++)
-        references[i].shard = numbers[references[i].shard];
-    r = model_rewrite(writer, referral->bulk, references, result->reference_count, progress, error);
+    kept = model_verdict_apply(&result->verdict, referral->set, writer, references,
+                               result->reference_count);
+    r = model_rewrite(writer, referral->bulk, references, kept, progress, error);
     (void)munmap(references, size);
     return r;
 }
@@ -241,11 +164,11 @@ int model_refer(struct bulk_writer *writer, int directory, const struct model_se
     if (!referral.result || referral.references < 0)
         return error_set(error, "system", errno, "Can't prepare the search for weights");
     r = helper_run(search_in_leaf, &referral, progress, error);
-    if (r == 0 && referral.result->reference_count > 0)
+    if (r == 0 && referral.result->verdict.weights.referred > 0)
         r = apply_references(&referral, writer, &(struct progress){report_pass, &last}, error);
     if (r < 0)
         return r;
     report_pass(&last, 1, 1);
-    *ret_weights = referral.result->weights;
+    *ret_weights = referral.result->verdict.weights;
     return 0;
 }

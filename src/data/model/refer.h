@@ -1,15 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replaces the weights in the bulk data of a new snapshot with references to model files. */
+/* Replaces the weights in the shards of a new snapshot with references to model files. For shards
+ * that are sent while they are written, see data/model/filter.h. */
 #pragma once
 
 #include "data/bulk/writer.h"
 #include "data/copy/progress.h"
 #include "data/model/model-set.h"
-
-struct found_weights {
-    uint64_t found;    /* bytes of the bulk data that the files have, too */
-    uint64_t referred; /* those that were replaced, because it pays */
-};
+#include "data/model/verdict.h"
 
 /* All data of `writer` has to be written, beneath `directory`. If nothing is referred to, the data
  * is unchanged. So it is after "model-changed": a file has changed during the search, or can't be

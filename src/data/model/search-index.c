@@ -10,8 +10,11 @@
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
+#include "data/copy/engine.h"
+#include "data/copy/helper.h"
 #include "data/copy/thread-pool.h"
 #include "data/format/extents.h"
+#include "data/model/listing.h"
 
 enum {
     PAGE = EXTENT_ALIGNMENT,
@@ -74,7 +77,8 @@ static uint64_t choose_next_slot(const struct tensor_index *index, uint64_t slot
     return slot + 1 < index->slot_count ? slot + 1 : 0;
 }
 
-/* A fingerprint has one slot however often it occurs, so common bytes make no long chains. */
+/* A fingerprint has one slot however often it occurs, so common bytes make no long chains. It leads
+ * to the first of its windows. */
 static void insert_fingerprint(struct tensor_index *index, uint64_t fingerprint, uint64_t position)
 {
     const uint64_t entry = fingerprint << 32 | (position + 1);
@@ -83,8 +87,11 @@ static void insert_fingerprint(struct tensor_index *index, uint64_t fingerprint,
          slot = choose_next_slot(index, slot)) {
         uint64_t found = 0;
 
-        if (atomic_compare_exchange_strong(&index->slots[slot], &found, entry) ||
-            found >> 32 == entry >> 32)
+        do {
+            if (atomic_compare_exchange_strong(&index->slots[slot], &found, entry))
+                return;
+        } while (found >> 32 == entry >> 32 && found > entry);
+        if (found >> 32 == entry >> 32)
             return;
     }
 }
@@ -179,7 +186,14 @@ static int choose_windows(struct tensor_index *index)
 
     for (size_t i = 0; i < set->count; i++)
         tensors += set->files[i].tensor_count;
-    for (uint32_t i = 0; i < set->count; i++) {
+    /* Of two forms of the same weights, that of the last file comes first (model_set_last_form()).
+     */
+    for (size_t n = 0; n < 2 * set->count; n++) {
+        const uint32_t i = (uint32_t)(n % set->count);
+
+        if ((model_file_is_consolidated(set->files[i].path) == model_set_last_form(set)) !=
+            (n < set->count))
+            continue;
         for (size_t k = 0; r == 0 && k < set->files[i].tensor_count; k++) {
             const struct tensor_range *tensor = &set->files[i].tensors[k];
 
@@ -190,7 +204,7 @@ static int choose_windows(struct tensor_index *index)
     return r;
 }
 
-int tensor_index_new(const struct model_set *set, unsigned threads, struct tensor_index **ret_index,
+int tensor_index_new(const struct model_set *set, struct tensor_index **ret_index,
                      struct error *error)
 {
     CLEANUP(free_tensor_index) struct tensor_index *index = allocate(sizeof *index);
@@ -199,13 +213,16 @@ int tensor_index_new(const struct model_set *set, unsigned threads, struct tenso
     index->set = set;
     r = choose_windows(index);
     index->slot_count = index->window_count * SLOTS_OF_WINDOW + 1;
-    index->slots = r < 0 ? NULL : calloc(index->slot_count, sizeof *index->slots);
+    index->slots = r < 0 ? NULL : helper_memory(index->slot_count * sizeof *index->slots);
     if (!index->slots)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for an index of the tensors");
-    r = parallel_run(threads, index_windows, index, error);
-    if (r == 0)
-        *ret_index = STEAL_PTR(index);
-    return r;
+    *ret_index = STEAL_PTR(index);
+    return 0;
+}
+
+int tensor_index_fill(struct tensor_index *index, struct error *error)
+{
+    return parallel_run(copy_threads(0), index_windows, index, error);
 }
 
 void tensor_index_free(struct tensor_index *index)
@@ -213,6 +230,6 @@ void tensor_index_free(struct tensor_index *index)
     if (!index)
         return;
     free(index->windows);
-    free((void *)index->slots);
+    helper_memory_free((void *)index->slots, index->slot_count * sizeof *index->slots);
     free(index);
 }

@@ -21,10 +21,12 @@ struct tensor_hit {
     const struct tensor_range *tensor;
 };
 
-/* Reads the windows. `set` must outlive the index. With more than one thread the caller must be a
- * leaf. "model-changed", "out-of-memory", "interrupted". */
-int tensor_index_new(const struct model_set *set, unsigned threads, struct tensor_index **ret_index,
+/* Returns an empty index, which is shared with processes that start later. `set` must outlive it.
+ * "out-of-memory". */
+int tensor_index_new(const struct model_set *set, struct tensor_index **ret_index,
                      struct error *error);
+/* Reads the windows. The caller must be a leaf. "model-changed", "interrupted". */
+int tensor_index_fill(struct tensor_index *index, struct error *error);
 
 /* Looks at the first bytes of a page only, so a hit has to be compared with the file. */
 bool tensor_index_find(const struct tensor_index *index, const void *page,

@@ -9,7 +9,6 @@
 #include "base/basic/array.h"
 #include "base/basic/text.h"
 #include "data/bulk/load.h"
-#include "data/model/search-index.h"
 
 enum {
     PAGE = EXTENT_ALIGNMENT,
@@ -29,7 +28,7 @@ struct seed {
 
 struct model_search {
     const struct model_set *set;
-    struct tensor_index *index;
+    const struct tensor_index *index;
     pthread_mutex_t lock; /* for additions to the two lists */
     struct seed *seeds;   /* sorted after the first pass */
     size_t seed_count;
@@ -44,7 +43,6 @@ struct search_thread {
 
 static void model_search_done(struct model_search *search)
 {
-    tensor_index_free(search->index);
     free(search->seeds);
     free(search->references);
 }
@@ -284,6 +282,7 @@ int model_search(const struct bulk *bulk, const struct model_set *set,
 {
     CLEANUP(model_search_done)
     struct model_search search = {.set = set, .lock = PTHREAD_MUTEX_INITIALIZER};
+    CLEANUP(free_tensor_index) struct tensor_index *index = NULL;
     const unsigned threads = copy_threads(0);
     struct bulk_load load = {
         .filter = select_stored_memory,
@@ -293,11 +292,14 @@ int model_search(const struct bulk *bulk, const struct model_set *set,
         .threads = threads,
         .lanes = threads, /* long sequences of reads, also in the model files */
         .progress = &progress[0]};
-    int r = tensor_index_new(set, threads, &search.index, error);
+    int r = tensor_index_new(set, &index, error);
 
+    search.index = index;
+    if (r == 0)
+        r = tensor_index_fill(index, error);
     if (r == 0)
         r = bulk_load(bulk, &load, error);
-    tensor_index_free(STEAL_PTR(search.index));
+    tensor_index_free(STEAL_PTR(index));
     if (r == 0 && search.seed_count > 0) {
         qsort(search.seeds, search.seed_count, sizeof *search.seeds, compare_seeds);
         load.filter = select_near_seeds;
@@ -313,4 +315,95 @@ int model_search(const struct bulk *bulk, const struct model_set *set,
     *ret_references = STEAL_PTR(search.references);
     *ret_count = search.reference_count;
     return 0;
+}
+
+/* --- in one pass --- */
+
+struct piece_search {
+    struct model_search *shared;
+    struct model_search own; /* has the seeds near the piece, and its references */
+    struct search_thread thread;
+};
+
+struct model_search *model_search_new(const struct model_set *set, const struct tensor_index *index)
+{
+    struct model_search *search = allocate(sizeof *search);
+
+    *search = (struct model_search){.set = set, .index = index, .lock = PTHREAD_MUTEX_INITIALIZER};
+    return search;
+}
+
+void model_search_free(struct model_search *search)
+{
+    if (search)
+        model_search_done(search);
+    free(search);
+}
+
+struct piece_search *piece_search_new(struct model_search *shared)
+{
+    struct piece_search *search = allocate(sizeof *search);
+
+    search->shared = shared;
+    search->own = (struct model_search){
+        .set = shared->set, .index = shared->index, .lock = PTHREAD_MUTEX_INITIALIZER};
+    search->thread.search = &search->own;
+    return search;
+}
+
+/* Adds the seeds of a piece to the sorted ones of all threads, and takes those around it. Memory is
+ * saved in about its order, so few seeds have to move. */
+static int exchange_seeds(struct model_search *shared, struct model_search *own,
+                          const struct extent *piece)
+{
+    const size_t position = count_seeds_before(shared, identify_space(piece), piece->start);
+    const size_t later = shared->seed_count - position, found = own->seed_count;
+    const size_t first = position - MIN(position, NEAR_SEEDS);
+
+    for (size_t i = 0; i < found; i++) {
+        if (ARRAY_GROW(shared->seeds, shared->seed_count) < 0) {
+            shared->seed_count = position + later;
+            return -ENOMEM;
+        }
+        shared->seed_count++;
+    }
+    if (found > 0) {
+        memmove(shared->seeds + position + found, shared->seeds + position,
+                later * sizeof *shared->seeds);
+        memcpy(shared->seeds + position, own->seeds, found * sizeof *shared->seeds);
+    }
+    own->seed_count = 0;
+    for (size_t i = first; i < position + found + MIN(later, NEAR_SEEDS); i++) {
+        if (ARRAY_GROW(own->seeds, own->seed_count) < 0)
+            return -ENOMEM;
+        own->seeds[own->seed_count++] = shared->seeds[i];
+    }
+    return 0;
+}
+
+int piece_search_run(struct piece_search *search, const struct extent *piece, const void *data,
+                     const struct extent **ret_references, size_t *ret_count, struct error *error)
+{
+    struct model_search *own = &search->own;
+    int r;
+
+    own->seed_count = own->reference_count = 0;
+    r = find_seeds(&search->thread, piece, data, error);
+    if (r < 0)
+        return r;
+    (void)pthread_mutex_lock(&search->shared->lock);
+    r = exchange_seeds(search->shared, own, piece);
+    (void)pthread_mutex_unlock(&search->shared->lock);
+    r = r < 0 ? report_many_matches(error) : find_references(&search->thread, piece, data, error);
+    if (r < 0)
+        return r;
+    *ret_references = own->references;
+    *ret_count = own->reference_count;
+    return 0;
+}
+
+void piece_search_free(struct piece_search *search)
+{
+    model_search_done(&search->own);
+    free(search);
 }

@@ -9,6 +9,7 @@
 #include "data/bulk/bulk.h"
 #include "data/copy/progress.h"
 #include "data/model/model-set.h"
+#include "data/model/search-index.h"
 
 enum { MODEL_EXTENT_MAXIMUM = 2 << 20 }; /* the buffers of a load are as long as its extents */
 
@@ -19,3 +20,23 @@ enum { MODEL_EXTENT_MAXIMUM = 2 << 20 }; /* the buffers of a load are as long as
 int model_search(const struct bulk *bulk, const struct model_set *set,
                  const struct progress progress[2], struct extent **ret_references,
                  size_t *ret_count, struct error *error);
+
+/* --- in one pass: both steps for each piece, with the seeds that any thread has found so far ---
+ */
+
+struct model_search;
+struct piece_search;
+
+/* For all threads of one process. The arguments must outlive it. */
+struct model_search *model_search_new(const struct model_set *set,
+                                      const struct tensor_index *index);
+/* `search` may be NULL. */
+void model_search_free(struct model_search *search);
+
+/* For one thread. */
+struct piece_search *piece_search_new(struct model_search *search);
+/* Returns the references within a piece of memory, like model_search(). They are valid until the
+ * next call. "model-changed", "out-of-memory". */
+int piece_search_run(struct piece_search *search, const struct extent *piece, const void *data,
+                     const struct extent **ret_references, size_t *ret_count, struct error *error);
+void piece_search_free(struct piece_search *search);

@@ -117,11 +117,13 @@ static int try_compression(struct chunk_coder *coder, enum compression method, s
 
     if (method == COMPRESSION_NONE)
         return 0;
-    if (method != COMPRESSION_AUTO)
+    if (method < COMPRESSION_AUTO)
         return try_library(coder, method, chunk, bytes);
     contents = contents_classify(*bytes, chunk->length);
     if (contents.kind == CONTENTS_FLOATS)
         return try_floats(coder, contents.layout, chunk, bytes);
+    if (contents.kind != CONTENTS_FLAT && method == COMPRESSION_AUTO_DENSE)
+        return try_library(coder, COMPRESSION_ZSTD, chunk, bytes);
     /* A sample can't show repetitions. LZ4 finds them, and skips quickly over other bytes. */
     r = try_library(coder, COMPRESSION_LZ4, chunk, bytes);
     /* It decodes heaps three times as fast as Zstandard, which would save only a tenth more. */

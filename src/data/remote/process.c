@@ -149,6 +149,7 @@ int transfer_start(const struct location *location, const struct transfer_option
     int r;
 
     *transfer = (struct transfer){.url = text_copy(location->url),
+                                  .kind = location->kind,
                                   .owner = getpid(),
                                   .child = -1,
                                   .monitor = -1,
@@ -191,6 +192,18 @@ void transfer_free(struct transfer *transfer)
 struct transfer_counters *transfer_counters(const struct transfer *transfer)
 {
     return &transfer->totals->counters;
+}
+
+bool transfer_is_local(const struct transfer *transfer)
+{
+    return transfer->kind == LOCATION_FOLDER;
+}
+
+bool transfer_has_one_origin(const struct transfer *transfer)
+{
+    const char *mirrors = getenv(MIRROR_VARIABLE);
+
+    return transfer->kind != LOCATION_OCI && !(mirrors && *mirrors);
 }
 
 int transfer_fd(const struct transfer *transfer)

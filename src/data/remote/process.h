@@ -10,6 +10,7 @@
 
 struct transfer {
     char *url;
+    enum location_kind kind;
     pid_t owner, child, monitor;
     int control;
     struct shared_totals *totals;

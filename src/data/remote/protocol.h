@@ -22,6 +22,8 @@
 /* Instead of the URL, for the second child. Its CONTROL_FD leads to MONITOR_FD of the first. */
 #define MONITOR_ARGUMENT "--monitor"
 
+#define MIRROR_VARIABLE "STASIS_STORE_MIRROR"
+
 enum {
     PROTOCOL_VERSION = 2,
     CONTROL_FD = 3, /* in the child */

@@ -134,6 +134,15 @@ int transfer_get_object(struct transfer *transfer, const struct object *object, 
                      sha256_to_hex(&object->digest).text, transfer->url);
 }
 
+int transfer_delete_object(struct transfer *transfer, const struct object *object,
+                           struct error *error)
+{
+    CLEANUP(single_done)
+    struct single single = {.request = {.verb = TRANSFER_OBJECT_DELETE, .object = *object}};
+
+    return single_perform(transfer, &single, error);
+}
+
 /* `prefix`: of tags; NULL lists the objects. */
 static int list_entries(struct transfer *transfer, const char *prefix,
                         struct transfer_listing *ret_listing, struct error *error)

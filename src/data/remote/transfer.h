@@ -60,6 +60,12 @@ DEFINE_CLEANUP(free_transfer, struct transfer *, transfer_free)
 
 struct transfer_counters *transfer_counters(const struct transfer *transfer);
 
+/* Whether the store is a folder of this machine, and not a server. */
+bool transfer_is_local(const struct transfer *transfer);
+/* Whether objects can come only from the server that has the tags. Not so with a mirror, or with a
+ * registry, which has mirrors of its own and redirects. This does not rely on the child. */
+bool transfer_has_one_origin(const struct transfer *transfer);
+
 /* The only descriptor that a child of the caller has to keep open to use the transfer. */
 int transfer_fd(const struct transfer *transfer);
 
@@ -186,6 +192,8 @@ int transfer_get_object(struct transfer *transfer, const struct object *object, 
  * that no tag needs. */
 int transfer_list_objects(struct transfer *transfer, struct transfer_listing *ret_listing,
                           struct error *error);
+int transfer_delete_object(struct transfer *transfer, const struct object *object,
+                           struct error *error);
 
 /* The document has at most ARTIFACT_BYTES_MAXIMUM. The caller frees it. */
 int transfer_get_tag(struct transfer *transfer, const char *tag, char **ret_document,

@@ -179,7 +179,6 @@ static int send_original(const struct store_copy *copy, const struct original *o
     contents.directory = original->lease->directory;
     contents.key = original->lease->key;
     packer_set_compression(upload->packer, copy->compression);
-    packer_set_scratch(upload->packer, copy->scratch);
     return publish_copy(upload, original, contents, error);
 }
 

@@ -17,6 +17,7 @@
 #include "data/bulk/writer.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
+#include "data/model/filter.h"
 #include "data/model/refer.h"
 #include "data/pack/write/packer.h"
 #include "data/snapshot/seal-ahead.h"
@@ -40,7 +41,8 @@ struct snapshot_writer {
     struct bulk_writer *bulk; /* NULL: no bulk data */
     struct seal_ahead *ahead; /* NULL: not started */
     struct leaf writeback;
-    struct journal *journal; /* of the packer; NULL: nothing is sent ahead */
+    struct shard_stream *stream; /* of the packer; NULL: nothing is sent ahead */
+    struct model_filter *filter; /* NULL: the stream gets all weights */
     struct progress sending;
 };
 
@@ -116,7 +118,9 @@ int snapshot_writer_begin_bulk(struct snapshot_writer *writer, struct bulk_write
     if (r < 0)
         return r;
     bulk_writer_set_compression(writer->bulk, writer->compression);
-    bulk_writer_set_journal(writer->bulk, writer->journal);
+    bulk_writer_set_stream(writer->bulk, writer->stream);
+    if (writer->filter)
+        bulk_writer_set_matcher(writer->bulk, model_filter_matcher(writer->filter));
     *ret_bulk = writer->bulk;
     return 0;
 }
@@ -150,31 +154,54 @@ void snapshot_writer_distrust_store(struct snapshot_writer *writer)
         packer_distrust_store(writer->upload->packer);
 }
 
-int snapshot_writer_send_ahead(struct snapshot_writer *writer, bool idle,
+int snapshot_writer_send_ahead(struct snapshot_writer *writer, const struct packer_source *source,
                                const struct progress *progress, struct error *error)
 {
     struct packer *packer = writer->upload->packer;
 
     assert(!writer->bulk);
     writer->sending = *progress;
-    return packer ? packer_follow(packer, writer->directory, idle, &writer->journal, error) : 0;
+    return packer ? packer_follow(packer, writer->directory, source, &writer->stream, error) : 0;
 }
 
 void snapshot_writer_raise_priority(struct snapshot_writer *writer)
 {
-    if (writer->journal)
+    if (writer->stream)
         packer_raise_priority(writer->upload->packer);
+}
+
+const struct shard_stream *snapshot_writer_stream(const struct snapshot_writer *writer)
+{
+    return writer->stream;
+}
+
+int snapshot_writer_explain(struct snapshot_writer *writer, struct error *error)
+{
+    return writer && writer->stream ? packer_explain(writer->upload->packer, error) : 0;
+}
+
+int snapshot_writer_filter(struct snapshot_writer *writer, const struct model_set *models,
+                           struct error *error)
+{
+    assert(!writer->bulk);
+    return writer->stream ? model_filter_new(models, &writer->filter, error) : 0;
 }
 
 int snapshot_writer_refer(struct snapshot_writer *writer, const struct model_set *models,
                           const struct progress *progress, struct found_weights *ret_weights,
                           struct error *error)
 {
+    CLEANUP(free_model_filter) struct model_filter *filter = STEAL_PTR(writer->filter);
+
+    if (writer->bulk && filter) {
+        assert(!bulk_writer_has_adopted(writer->bulk));
+        return model_filter_finish(filter, writer->bulk, progress, ret_weights, error);
+    }
     if (!writer->bulk || models->count == 0 || bulk_writer_has_adopted(writer->bulk)) {
         *ret_weights = (struct found_weights){0};
         return 0;
     }
-    assert(!writer->journal);
+    assert(!writer->stream);
     leaf_abandon(&writer->writeback); /* the weights needn't reach the disk */
     return model_refer(writer->bulk, writer->directory, models, progress, ret_weights, error);
 }
@@ -318,6 +345,7 @@ void snapshot_writer_free(struct snapshot_writer *writer)
     seal_done(&writer->seal);
     seal_ahead_free(writer->ahead);
     bulk_writer_free(writer->bulk);
+    model_filter_free(writer->filter);
     /* This comes after all open files are closed: NFS keeps deleted files that are still open, and
      * the directory could not be removed. */
     if (writer->published)

@@ -23,6 +23,8 @@ struct snapshot_writer;
 struct bulk_writer;
 struct found_weights;
 struct model_set;
+struct packer_source;
+struct shard_stream;
 struct store;
 
 /* Begins a new snapshot, and removes the leftovers of writers of this id that have died. `version`
@@ -64,21 +66,32 @@ int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struc
 void snapshot_writer_distrust_store(struct snapshot_writer *writer);
 
 /*
- * For an object store, begins to send bulk data while it is written; else does nothing. Must come
- * before snapshot_writer_begin_bulk(). With `idle`, that takes only processors that nothing else
- * wants, until snapshot_writer_raise_priority(). `progress` is copied, and gets what is left to
- * send when the snapshot is published.
+ * For an object store, begins to send bulk data while it is written, instead of keeping it in the
+ * directory; else does nothing. Must come before snapshot_writer_begin_bulk(). `progress` is
+ * copied, and gets what is left to send when the snapshot is published.
  */
-int snapshot_writer_send_ahead(struct snapshot_writer *writer, bool idle,
+int snapshot_writer_send_ahead(struct snapshot_writer *writer, const struct packer_source *source,
                                const struct progress *progress, struct error *error);
+/* See struct packer_source. */
 void snapshot_writer_raise_priority(struct snapshot_writer *writer);
+/* Returns the stream of such bulk data (data/pack/write/stream.h), or NULL. */
+const struct shard_stream *snapshot_writer_stream(const struct snapshot_writer *writer);
+/* A job that writes bulk data fails with "helper-died" when sending has failed. This returns that
+ * failure, or 0. `writer` may be NULL. */
+int snapshot_writer_explain(struct snapshot_writer *writer, struct error *error);
+
+/* If bulk data is sent ahead, keeps the weights of `models` out of it (data/model/filter.h); else
+ * does nothing. Comes between snapshot_writer_send_ahead() and snapshot_writer_begin_bulk(), and
+ * snapshot_writer_refer() has to follow. After "model-changed" the weights are stored. */
+int snapshot_writer_filter(struct snapshot_writer *writer, const struct model_set *models,
+                           struct error *error);
 
 /*
  * Replaces the pages of bulk data that the files of `models` have with references to them
  * (data/model/refer.h), where that pays. Call it once, when all bulk data is written and
- * nothing else reads it, before the snapshot is sealed. Nothing may be sent ahead. Bulk data with
- * shards of the device path `storage` stays as it is, because that path reads no references.
- * After "model-changed" the snapshot can still be published, with its weights.
+ * nothing else reads it, before the snapshot is sealed. Bulk data with shards of the device path
+ * `storage` stays as it is, because that path reads no references. After "model-changed" the
+ * snapshot can still be published, with its weights.
  */
 int snapshot_writer_refer(struct snapshot_writer *writer, const struct model_set *models,
                           const struct progress *progress, struct found_weights *ret_weights,

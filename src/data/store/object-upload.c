@@ -71,7 +71,6 @@ int object_begin_relay(struct store *base, const struct artifact *original, cons
     upload->snapshot.date = transfer_date(store->transfer);
     upload->upload.version = upload->reservation.version;
     upload->upload.packer = packer_new(store->transfer, base->cache, upload->upload.key);
-    packer_set_scratch(upload->upload.packer, base->scratch);
     /* The reservation keeps sweeps from the packs of other snapshots, too. */
     if (!base->shares_nothing)
         packer_set_parent_search(upload->upload.packer, find_upload_parents, upload);
@@ -332,7 +331,8 @@ int object_publish(struct store_upload *base, const struct store_contents *conte
         r = try_publishing(upload, contents, &failure);
         if (r == 0)
             return 0;
-        if (!upload->lacks_objects || upload->undecided || attempt == PUBLISH_ATTEMPTS) {
+        if (!upload->lacks_objects || upload->undecided || attempt == PUBLISH_ATTEMPTS ||
+            !packer_can_repeat(base->packer)) {
             error_move(error, &failure);
             return r;
         }

@@ -16,6 +16,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "data/copy/digest.h"
+#include "data/pack/write/stream.h"
 #include "data/snapshot/working-directory.h"
 #include "data/store/store.h"
 #include "data/store/tree.h"
@@ -154,6 +155,7 @@ static int inspect_source(struct capture *capture, struct error *error)
 static uint64_t freeze_deadline(void *context)
 {
     struct capture *capture = context;
+    const struct shard_stream *stream = snapshot_writer_stream(capture->snapshot.writer);
     CLEANUP(tree_done) struct tree tree = TREE_INIT;
     uint64_t end = capture->frozen_at + (uint64_t)capture_timeout(capture->request) * 1000000;
     uint64_t bytes =
@@ -161,14 +163,18 @@ static uint64_t freeze_deadline(void *context)
 
     if (tree_read(snapshot_writer_directory(capture->snapshot.writer), &tree, NULL) == 0)
         bytes += tree_allocated(&tree);
+    if (stream)
+        bytes += shard_stream_bytes(stream);
     if (capture_shard_compression(capture->request) !=
         COMPRESSION_NONE) /* the files may hardly grow */
         bytes += capture->memory.selection.bytes;
     /* A capture that makes progress is not aborted: every byte that has been saved, or that is
      * still on a GPU, extends the limit. */
     end += bytes / CAPTURE_SLOWEST_COPY;
-    /* What is sent while the tree is saved does not show that saving it makes progress. */
-    return capture->uploads ? capture_extend_deadline(capture, end) : end;
+    /* What is sent while the tree is saved shows progress only if saving it waits for that. */
+    return capture->uploads || (stream && *shard_stream_waits(stream) > 0)
+               ? capture_extend_deadline(capture, end)
+               : end;
 }
 
 /* Saves everything that the processes would change if they ran, except device memory: its owners
@@ -566,7 +572,7 @@ int capture_once(const struct capture_request *request, const struct capture_ser
         (void)cuda_group_abort(&capture.gpus.group, NULL);
         capture_device_memory_recover(&capture);
         forget_snapshot_of_workload(&capture);
-        r = capture_explain_failure(&capture.source, r, &failure);
+        r = capture_explain_failure(&capture, r, &failure);
         capture_group_abort(&capture, &failure);
     }
     *ret_retry = r < 0 && capture_may_repeat(&capture, &failure);

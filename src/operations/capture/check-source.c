@@ -9,7 +9,7 @@
 #include "operations/capture/preflight.h"
 #include "operations/capture/steps.h"
 
-/* An object store compresses chunks instead, so its scratch directory gets all bytes. */
+/* An object store compresses chunks instead. */
 enum compression capture_shard_compression(const struct capture_request *request)
 {
     return store_directory(request->store) ? request->compression : COMPRESSION_NONE;
@@ -55,6 +55,7 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .created = &capture->created,
         .entered = source->namespace_pid ? capture_criu_location(source).kinds : 0,
         .store = store_staging_directory(request->store),
+        .streams = !store_directory(request->store),
         .container_file_bytes = source->container && !request->exclusions
                                     ? capture_container_file_bytes(source->container)
                                     : 0,

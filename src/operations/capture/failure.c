@@ -9,10 +9,20 @@
 
 enum { SHORT_LIFE_MSEC = 100 };
 
-int capture_explain_failure(const struct capture_source *source, int result, struct error *error)
+int capture_explain_failure(const struct capture *capture, int result, struct error *error)
 {
+    const struct capture_source *source = &capture->source;
+    CLEANUP(error_done) struct error cause = ERROR_INIT;
     CLEANUP(free_ptr) char *before = NULL;
+    int r = error_is(error, "helper-died")
+                ? snapshot_writer_explain(capture->snapshot.writer, &cause)
+                : 0;
 
+    if (r < 0) {
+        error_done(error);
+        error_move(error, &cause);
+        return r;
+    }
     if (source->tree.count == 0 || capture_source_runs(source) ||
         (!text_starts_with(error->code, "criu-") && !error_is(error, "process-gone")))
         return result;
@@ -34,6 +44,11 @@ static bool process_ends_soon(const struct process_tree *tree)
     return false;
 }
 
+bool capture_has_lost_bytes(const struct error *error)
+{
+    return error_is(error, "store-not-found") || error_is(error, "model-unreadable");
+}
+
 bool capture_may_repeat(const struct capture *capture, const struct error *error)
 {
     const struct capture_series *series = capture->series;
@@ -51,6 +66,8 @@ bool capture_may_repeat(const struct capture *capture, const struct error *error
         return false;
     if (code_has(error->code, RETRY_AT_ONCE))
         return true;
+    if (capture_has_lost_bytes(error))
+        return capture->frozen_at && !series->has_lost_bytes && !capture->request->group;
     /* All members of a group have to decide alike. */
     return by_ending && (capture->request->group || process_ends_soon(&capture->source.tree));
 }

@@ -118,8 +118,12 @@ static void fill_preflight_request(const struct cuda_group *group,
     }
     for (size_t i = 0; i < devices->use_count; i++)
         preflight->mps |= devices->uses[i].mps && cuda_group_contains(group, devices->uses[i].pid);
-    for (size_t i = 0; i < group->count; i++)
-        preflight->device_memory_staged |= device_path_at(group->processes[i].path)->stages;
+    for (size_t i = 0; i < group->count; i++) {
+        const struct device_path_ops *path = device_path_at(group->processes[i].path);
+
+        preflight->device_memory_staged |= path->stages;
+        preflight->device_memory_stored |= path->saves_to_sink;
+    }
 }
 
 /* A process opens the devices of all GPUs that it can see, so only its memory shows which ones it

@@ -12,8 +12,7 @@
 #include "data/store/tree.h"
 #include "operations/capture/steps.h"
 
-/* Estimates the amount of memory from what was known before the tree was frozen. */
-static uint64_t estimate_memory(const struct process_tree *tree)
+uint64_t capture_memory_estimate(const struct process_tree *tree)
 {
     uint64_t bytes = 0;
 
@@ -27,7 +26,7 @@ static bool is_worthwhile(const struct capture *capture)
 {
     /* The memory of a process with CUDA state has grown since by the contents of its GPUs. */
     return capture->gpus.group.count > 0 ||
-           estimate_memory(&capture->source.tree) >= MEMORY_SELECTION_MINIMUM;
+           capture_memory_estimate(&capture->source.tree) >= MEMORY_SELECTION_MINIMUM;
 }
 
 void capture_memory_report_criu(void *context)
@@ -35,7 +34,7 @@ void capture_memory_report_criu(void *context)
     const struct capture *capture = context;
     const struct memory_selection *selection = &capture->memory.selection;
     const struct progress progress = phases_progress(capture->request->reporter);
-    uint64_t all = estimate_memory(&capture->source.tree);
+    uint64_t all = capture_memory_estimate(&capture->source.tree);
     uint64_t omitted = selection->bytes + selection->repeated_bytes, done;
     CLEANUP(tree_done) struct tree images = TREE_INIT;
 

@@ -2,6 +2,7 @@
 /* Saves large memory of the processes beside CRIU's images, while CRIU writes these. */
 #pragma once
 
+#include "base/proc/tree.h"
 #include "host/memory/save.h"
 
 struct capture;
@@ -10,6 +11,9 @@ struct capture_memory {
     struct memory_selection selection; /* empty: CRIU saves everything */
     struct memory_save *save;          /* the running copy, or NULL */
 };
+
+/* Estimates the amount of memory from what was known before the tree was frozen. */
+uint64_t capture_memory_estimate(const struct process_tree *tree);
 
 /* Starts the copy. The tree must be frozen, and CRIU must not have read its memory yet. */
 int capture_memory_start(struct capture *capture, struct error *error);

@@ -145,8 +145,8 @@ void capture_models_choose(struct capture *capture, int root, bool named)
     size_t kept = 0;
 
     if (set->count > 0 && uses_storage_path(&capture->gpus.group)) {
-        models->unused = text_copy("the device path `storage` can't refer to model files");
-        model_set_done(set);
+        capture_models_give_up(models,
+                               text_copy("the device path `storage` can't refer to model files"));
     }
     /* An engine without a GPU computes with the pages of a file that it has mapped. No snapshot
      * contains those, and without a search the rest is sent to the store sooner. */

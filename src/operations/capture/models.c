@@ -13,6 +13,7 @@
 #include "host/engine/model-paths.h"
 #include "operations/capture/loaded-models.h"
 #include "operations/capture/model-choice.h"
+#include "operations/capture/model-speed.h"
 #include "operations/capture/steps.h"
 
 /* A note reports that less than this part of the tensors was found. A folder may have the same
@@ -239,6 +240,7 @@ int capture_models_open(struct capture *capture, struct error *error)
         capture_note_unchecked_model(capture, problem);
     if (r == 0) {
         record_engine_files(capture, &access.opener, files);
+        capture->models.are_named = named;
         capture_models_choose(capture, access.opener.root, named);
     }
     similar_notes_report(&capture->models.unchecked, capture->request->reporter, "model-unchecked");
@@ -269,6 +271,34 @@ static void note_unused_model(const struct capture *capture, const char *reason)
                    "Weights are stored in the snapshot: %s [model-unused]", reason);
 }
 
+int capture_models_filter(struct capture *capture, struct error *error)
+{
+    CLEANUP(error_done) struct error failure = ERROR_INIT;
+    struct capture_models *models = &capture->models;
+    int r;
+
+    if (models->set.count == 0 || !snapshot_writer_stream(capture->snapshot.writer))
+        return 0;
+    r = models->are_named ? 0 : capture_models_compare_speeds(capture, error);
+    if (r < 0 || models->set.count == 0)
+        return r;
+    models->search_bytes = 2 * model_set_tensor_bytes(&models->set);
+    r = snapshot_writer_filter(capture->snapshot.writer, &models->set, &failure);
+    if (error_is(&failure, "model-changed")) {
+        capture_models_give_up(models, text_copy(failure.message));
+        return 0;
+    }
+    error_move(r < 0 ? error : NULL, &failure);
+    return r;
+}
+
+void capture_models_give_up(struct capture_models *models, char *reason)
+{
+    free(models->unused);
+    models->unused = reason;
+    model_set_done(&models->set);
+}
+
 int capture_models_refer(struct capture *capture, struct error *error)
 {
     const struct progress progress = phases_progress(capture->request->reporter);
@@ -291,6 +321,10 @@ int capture_models_refer(struct capture *capture, struct error *error)
                               &failure);
     if (r == 0) {
         note_few_weights(capture, &weights);
+        if (models->referred && weights.referred > 0)
+            reporter_notef(capture->request->reporter,
+                           "Weights stay in the model's files: %s [model-referred]",
+                           models->referred);
     } else if (error_is(&failure, "model-changed")) { /* the bulk data is as before */
         note_unused_model(capture, failure.message);
         r = 0;
@@ -306,5 +340,6 @@ void capture_models_done(struct capture_models *models)
     model_set_done(&models->set);
     json_decref(models->records);
     free(models->unused);
+    free(models->referred);
     *models = (struct capture_models){0};
 }

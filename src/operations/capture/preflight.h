@@ -53,10 +53,12 @@ struct preflight_request {
     const struct created_files *created;   /* by the tree; NULL: unknown */
     unsigned entered;  /* namespaces of the root that CRIU enters: 1 << enum namespace_kind */
     const char *store; /* directory of the store, whose free space is checked; NULL: no check */
+    bool streams;      /* bulk data does not go there, but to an object store */
     /* To estimate the size of the snapshot, in bytes: memory on all GPUs, and files of the
      * container that are saved. */
     uint64_t device_memory, container_file_bytes;
     bool device_memory_staged; /* device memory is copied to host memory first */
+    bool device_memory_stored; /* the driver writes it to files, which no stream can replace */
 
     const struct cuda_group *cuda; /* all processes with CUDA state; NULL: unknown */
     bool mig;                      /* a GPU of the tree is divided (MIG) */

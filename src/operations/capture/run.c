@@ -92,6 +92,7 @@ static int run_attempts(const struct capture_request *given, struct capture_seri
             error_move(r < 0 ? error : NULL, &failure);
             return r;
         }
+        series->has_lost_bytes |= capture_has_lost_bytes(&failure);
         series->expects_connections =
             error_is(&failure, "tcp-busy") || (series->hooks && series->expects_connections);
         /* Probes keep connecting to an engine, which may accept none while it is prepared. A

@@ -14,6 +14,7 @@
 #include "base/basic/mount.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
+#include "data/pack/write/packer.h"
 #include "data/snapshot/working-directory.h"
 #include "data/store/store.h"
 #include "host/records/logs.h"
@@ -81,6 +82,23 @@ static int make_image_directories(struct capture_snapshot *snapshot, struct erro
     return snapshot->images < 0 ? snapshot->images : 0;
 }
 
+/* The process that sends starts before descriptors of device memory are open here. The pause of a
+ * source that continues must not grow by its work. */
+static int start_sending(struct capture *capture, struct error *error)
+{
+    const struct capture_request *request = capture->request;
+    const struct progress progress = phases_progress(request->reporter);
+    const struct packer_source source = {.bytes = capture_memory_estimate(&capture->source.tree) +
+                                                  capture->gpus.memory,
+                                         .continues = request->leave_running};
+    int r;
+
+    leaf_set_yielding(request->leave_running);
+    r = snapshot_writer_send_ahead(capture->snapshot.writer, &source, &progress, error);
+    leaf_set_yielding(false);
+    return r < 0 ? r : capture_models_filter(capture, error);
+}
+
 int capture_stage(struct capture *capture, struct error *error)
 {
     const struct capture_request *request = capture->request;
@@ -88,7 +106,6 @@ int capture_stage(struct capture *capture, struct error *error)
     CLEANUP(free_ptr)
     char *id = request->id ? text_copy(request->id) : capture_source_default_id(&capture->source);
     CLEANUP(free_ptr) char *label = NULL;
-    const struct progress progress = phases_progress(request->reporter);
     int r;
 
     phases_next(&capture->phases, "stage");
@@ -101,13 +118,7 @@ int capture_stage(struct capture *capture, struct error *error)
     snapshot_writer_set_compression(snapshot->writer, request->compression);
     if (!request->leave_running)
         snapshot_writer_distrust_store(snapshot->writer);
-    /* The process that sends starts before descriptors of device memory are open here. The pause of
-     * a source that continues must not grow by its work. With model files, most of the bulk data
-     * will never be sent. */
-    leaf_set_yielding(request->leave_running);
-    if (capture->models.set.count == 0)
-        r = snapshot_writer_send_ahead(snapshot->writer, request->leave_running, &progress, error);
-    leaf_set_yielding(false);
+    r = start_sending(capture, error);
     if (r == 0)
         r = make_image_directories(snapshot, error);
     if (r < 0)

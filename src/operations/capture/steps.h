@@ -61,6 +61,7 @@ struct capture_series {
     /* Another attempt may follow this one: after any transient failure; after one by a probe; after
      * one by a process that was ending. */
     bool may_repeat, may_repeat_for_probes, may_repeat_for_endings;
+    bool has_lost_bytes; /* an earlier attempt has (capture_has_lost_bytes()) */
 };
 
 /* One attempt. */
@@ -176,9 +177,9 @@ int capture_save_labels(const struct capture *capture, struct error *error);
 /* Returns a new JSON object with the manifest (describe.c). */
 json_t *capture_describe(const struct capture *capture);
 
-/* Replaces an error of CRIU if its actual cause is that the workload ended during the capture
- * (failure.c). Returns `result`, or that of the new error. */
-int capture_explain_failure(const struct capture_source *source, int result, struct error *error);
+/* Replaces an error if its actual cause is that the workload ended during the capture, or that the
+ * store has failed (failure.c). Returns `result`, or that of the new error. */
+int capture_explain_failure(const struct capture *capture, int result, struct error *error);
 
 /*
  * Whether the capture has not published its snapshot yet, and can succeed a moment later. A child
@@ -189,3 +190,7 @@ int capture_explain_failure(const struct capture_source *source, int result, str
  * accepts a waiting connection within milliseconds.
  */
 bool capture_may_repeat(const struct capture *capture, const struct error *error);
+
+/* Whether the store or a model file no longer has bytes that were sent or left out. Only the source
+ * has them again, so the capture is repeated once (failure.c). */
+bool capture_has_lost_bytes(const struct error *error);

@@ -155,7 +155,8 @@ static uint64_t pass_zero_run(struct scanner *scanner, uint64_t from, uint64_t t
         from = pass_zero_pages(scanner, from, next);
         if (from < next || from == to)
             return from;
-        from = pass_hole(scanner, from, to);
+        if (!scanner->range->input->stream)
+            from = pass_hole(scanner, from, to);
     }
 }
 
@@ -289,7 +290,8 @@ int pack_input_open(const struct pack_input *input, int directory, struct error 
 int pack_input_read(const struct pack_input *input, int fd, void *data, size_t length,
                     uint64_t offset, struct error *error)
 {
-    int r = file_read_at(fd, data, length, offset);
+    int r = input->stream ? shard_stream_read(input->stream, input->shard, fd, data, length, offset)
+                          : file_read_at(fd, data, length, offset);
 
     if (r == -ENODATA)
         return error_set(error, "snapshot-read", ENODATA, "'%s' has become shorter", input->path);

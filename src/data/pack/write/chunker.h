@@ -8,6 +8,7 @@
 
 #include "data/format/chunks.h"
 #include "data/pack/coder.h"
+#include "data/pack/write/stream.h"
 
 /* A file of the snapshot. */
 struct pack_input {
@@ -15,7 +16,9 @@ struct pack_input {
     size_t serial; /* counts the inputs of a range queue */
     size_t number; /* among the files of the manifest, once that is known */
     bool small;    /* it shares a pack with other files */
-    bool stale;    /* the file has changed since it was read */
+    /* Only for a shard that is sent while it is written. Its bytes are there only for a while. */
+    struct shard_stream *stream;
+    unsigned shard;
 };
 
 /* Returns a descriptor, or a negative errno. This and the next: "snapshot-read". */
@@ -28,6 +31,8 @@ int pack_input_read(const struct pack_input *input, int fd, void *data, size_t l
 enum {
     INPUT_RANGE_BYTES = 8 << 20,
     INPUT_RANGE_OVERLAP_BYTES = 2 << 20, /* how far beyond its bounds a range may begin and end */
+    /* How far before its first chunk a range is read, to find the cut there. */
+    INPUT_RANGE_LOOKBACK_BYTES = INPUT_RANGE_OVERLAP_BYTES + (256 << 10),
 };
 
 /* Large snapshots get larger chunks, so that the table has room for all. */

@@ -142,7 +142,7 @@ static bool is_read_after(const struct chunk_index *index, uint32_t position, ui
     const struct indexed_pack *pack = &index->packs[last->pack];
     const uint64_t end = last->offset + last->stored;
 
-    if (pack->own || index->packs[chunk->pack].own)
+    if (pack->state == PACK_OWN || index->packs[chunk->pack].state == PACK_OWN)
         return position == previous + 1;
     if (chunk->pack == last->pack)
         return chunk->offset - end < CHUNK_ALIGNMENT;

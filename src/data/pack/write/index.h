@@ -11,11 +11,19 @@
 
 #define CHUNK_INDEX_NONE UINT32_MAX
 
+/* Whether a new snapshot may refer to a pack. */
+enum pack_state {
+    PACK_UNDERUSED, /* of another snapshot; too little of it is needed so far */
+    PACK_WANTED,    /* the store is asked whether it has it */
+    PACK_MISSING,
+    PACK_SHARED,
+    PACK_OWN,
+};
+
 struct indexed_pack {
     struct object object; /* of an own pack: once it is encoded */
-    bool own;
-    bool dropped;  /* the new snapshot must not refer to it */
-    uint64_t used; /* bytes of it that the new snapshot needs, once they are counted */
+    enum pack_state state;
+    uint64_t used; /* bytes of an underused one that the new snapshot needs */
 };
 
 /* Zero at first. */

@@ -14,16 +14,19 @@
 #include "base/basic/ipc.h"
 #include "base/basic/leaf.h"
 #include "base/basic/text.h"
+#include "base/proc/cgroups.h"
 #include "data/copy/helper.h"
 #include "data/format/manifest.h"
 #include "data/pack/write/pending-pack.h"
 #include "data/pack/write/pipeline.h"
 
-enum { INTERRUPT_CHECK_MSEC = 100 };
+enum {
+    INTERRUPT_CHECK_MSEC = 100,
+    STREAM_LEAD_BYTES = 2 * INPUT_RANGE_BYTES, /* more than the packer needs for a range */
+};
 
 struct packer {
     struct pipeline_setup setup;
-    struct journal *journal;
     struct leaf leaf;
     uint64_t sent_before; /* the counter of the transfer when the leaf started */
     /* What the last leaf has sent: the manifest, the table and the packs. NULL until it has. */
@@ -51,11 +54,6 @@ void packer_distrust_store(struct packer *packer)
     packer->setup.distrusts = true;
 }
 
-void packer_set_scratch(struct packer *packer, const char *scratch)
-{
-    packer->setup.scratch = scratch;
-}
-
 void packer_set_parent_search(struct packer *packer, parent_search *search, void *context)
 {
     packer->setup.search = search;
@@ -67,8 +65,7 @@ static uint64_t count_sent(const struct packer *packer)
     return atomic_load(&transfer_counters(packer->setup.transfer)->sent);
 }
 
-static int start_leaf(struct packer *packer, int directory, const struct journal *journal,
-                      bool idle, struct error *error)
+static int start_leaf(struct packer *packer, int directory, struct error *error)
 {
     struct pipeline_setup *setup = &packer->setup;
 
@@ -79,24 +76,29 @@ static int start_leaf(struct packer *packer, int directory, const struct journal
     if (!setup->skipped)
         return error_set(error, "out-of-memory", ENOMEM, "No memory to send a snapshot");
     setup->directory = directory;
-    setup->journal = journal;
-    setup->idle = idle;
     packer->sent_before = count_sent(packer);
     return leaf_start(pipeline_run, setup, LEAF_DIES_WITH_PARENT, &packer->leaf, error);
 }
 
-int packer_follow(struct packer *packer, int directory, bool idle, struct journal **ret_journal,
-                  struct error *error)
+int packer_follow(struct packer *packer, int directory, const struct packer_source *source,
+                  struct shard_stream **ret_stream, struct error *error)
 {
+    struct pipeline_setup *setup = &packer->setup;
     int r;
 
-    packer->journal = journal_new();
-    if (!packer->journal)
+    setup->idle = source->continues;
+    setup->expected_bytes = source->bytes;
+    setup->memory_reserve = source->continues ? memory_usable() / 2 : 0;
+    setup->stream = shard_stream_new(&(struct stream_limits){
+        .lead = STREAM_LEAD_BYTES, .memory = setup->memory_reserve, .spills = source->continues});
+    if (!setup->stream)
         return error_set(error, "out-of-memory", ENOMEM, "No memory to send a snapshot");
-    r = start_leaf(packer, directory, packer->journal, idle, error);
-    if (r == 0)
-        *ret_journal = packer->journal;
-    return r;
+    r = start_leaf(packer, directory, error);
+    if (r < 0)
+        return r;
+    shard_stream_watch(setup->stream, packer->leaf.socket);
+    *ret_stream = setup->stream;
+    return 0;
 }
 
 void packer_raise_priority(struct packer *packer)
@@ -170,13 +172,25 @@ static int receive_objects(struct packer *packer, struct error *error)
     return 0;
 }
 
+int packer_explain(struct packer *packer, struct error *error)
+{
+    struct pollfd item = {.fd = packer->leaf.socket, .events = POLLIN};
+
+    return !packer->objects && poll(&item, 1, 0) > 0 ? receive_objects(packer, error) : 0;
+}
+
+bool packer_can_repeat(const struct packer *packer)
+{
+    return !packer->setup.stream || shard_stream_bytes(packer->setup.stream) == 0;
+}
+
 static int send_snapshot(struct packer *packer, int directory, const struct manifest *manifest,
                          const char *text, const struct progress *progress, struct error *error)
 {
     CLEANUP(upload_body_done) struct upload_body body = UPLOAD_BODY_INIT;
     const bool follows = packer->leaf.pid > 0 && !packer->objects;
     uint64_t total = 0;
-    int r = follows ? 0 : start_leaf(packer, directory, NULL, false, error);
+    int r = follows ? 0 : start_leaf(packer, directory, error);
 
     if (r == 0)
         r = upload_body_from(text, strlen(text), &body, error);
@@ -226,7 +240,7 @@ void packer_free(struct packer *packer)
     if (!packer)
         return;
     leaf_abandon(&packer->leaf); /* it may be waiting for a disk */
-    journal_free(packer->journal);
+    shard_stream_free(packer->setup.stream);
     helper_memory_free(packer->setup.skipped, sizeof *packer->setup.skipped);
     free(packer->objects);
     free(packer);

@@ -9,7 +9,6 @@
 #include "base/basic/array.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/format/layout.h"
 
 /* The most that a pack needs for a chunk besides its bytes, and for its salt. */
 enum {
@@ -28,6 +27,10 @@ int pending_pack_add(struct pending_pack *pending, const struct pending_chunk *c
 
     if (ARRAY_GROW(pending->chunks, pending->count) < 0)
         return -ENOMEM;
+    if (chunk->input->stream && (!pending->streamed || chunk->chunk.start < pending->first_start)) {
+        pending->streamed = chunk->input;
+        pending->first_start = chunk->chunk.start;
+    }
     pending->chunks[pending->count++] = *chunk;
     pending->covered += chunk->chunk.length;
     pending->bound +=
@@ -42,7 +45,8 @@ struct pack_encoder {
     struct sha256_state *digest;
     const struct pack_input *input; /* of `fd` */
     int fd, spool;
-    char *buffer; /* borrowed */
+    char *buffer;     /* borrowed */
+    bool has_encoded; /* so no later chunk is aligned, or stays in its file */
 };
 
 static void pack_encoder_done(struct pack_encoder *encoder)
@@ -57,9 +61,18 @@ static int report_no_memory_for_pack(struct error *error)
     return error_set(error, "out-of-memory", ENOMEM, "No memory to encode a pack");
 }
 
+/* `*ret_data` is valid until the next call. */
 static int read_pending_chunk(struct pack_encoder *encoder, const struct pending_chunk *item,
-                              struct error *error)
+                              const void **ret_data, struct error *error)
 {
+    const struct pack_input *input = item->input;
+
+    *ret_data = input->stream ? shard_stream_view(input->stream, input->shard, item->chunk.start,
+                                                  item->chunk.length)
+                              : NULL;
+    if (*ret_data)
+        return 0;
+    *ret_data = encoder->buffer;
     if (encoder->input != item->input) {
         close_fd(&encoder->fd);
         encoder->input = item->input;
@@ -89,22 +102,6 @@ static int append_range(struct pack_encoder *encoder, struct transfer_segment ra
     return 0;
 }
 
-/* A chunk keeps its offset within a page, so that a restore can read it from the cache with direct
- * I/O. */
-static int append_unchanged(struct pack_encoder *encoder, struct chunk *chunk, struct error *error)
-{
-    static const char zeros[CHUNK_ALIGNMENT];
-    const uint64_t gap = (chunk->start - encoder->pending->object.bytes) % CHUNK_ALIGNMENT;
-    const struct transfer_segment range = {.offset = chunk->start, .length = chunk->length};
-    int r =
-        gap ? append_range(encoder, (struct transfer_segment){.fd = -1, .length = gap}, zeros) : 0;
-
-    chunk->offset = encoder->pending->object.bytes;
-    if (r == 0)
-        r = append_range(encoder, range, encoder->buffer);
-    return r < 0 ? report_no_memory_for_pack(error) : 0;
-}
-
 static int append_spooled(struct pack_encoder *encoder, const void *data, size_t length,
                           struct error *error)
 {
@@ -112,12 +109,33 @@ static int append_spooled(struct pack_encoder *encoder, const void *data, size_t
     int r = file_write_at(encoder->spool, data, length, pending->spooled);
 
     if (r < 0)
-        return error_set(error, snapshot_write_code(r), r,
-                         "Can't write a pack to the scratch directory");
+        return error_set(error, "out-of-memory", r, "Can't keep a pack in memory");
     sha256_update(encoder->digest, data, length);
     pending->spooled += length;
     pending->object.bytes += length;
     return 0;
+}
+
+/* A chunk keeps its offset within a page, so that a restore can read it from the cache with direct
+ * I/O. */
+static int append_unchanged(struct pack_encoder *encoder, struct chunk *chunk, const void *data,
+                            struct error *error)
+{
+    static const char zeros[CHUNK_ALIGNMENT];
+    const uint64_t gap = (chunk->start - encoder->pending->object.bytes) % CHUNK_ALIGNMENT;
+    const struct transfer_segment range = {.offset = chunk->start, .length = chunk->length};
+    int r = 0;
+
+    chunk->offset = encoder->pending->object.bytes + gap;
+    if (encoder->pending->streamed) {
+        r = append_spooled(encoder, zeros, gap, error);
+        return r < 0 ? r : append_spooled(encoder, data, chunk->length, error);
+    }
+    if (gap)
+        r = append_range(encoder, (struct transfer_segment){.fd = -1, .length = gap}, zeros);
+    if (r == 0)
+        r = append_range(encoder, range, data);
+    return r < 0 ? report_no_memory_for_pack(error) : 0;
 }
 
 static int encode_pending_chunk(struct pack_encoder *encoder, struct pending_chunk *item,
@@ -125,18 +143,17 @@ static int encode_pending_chunk(struct pack_encoder *encoder, struct pending_chu
 {
     const struct pending_pack *pending = encoder->pending;
     struct chunk *chunk = &item->chunk;
-    const void *stored;
-    int r = read_pending_chunk(encoder, item, error);
+    const void *data, *stored;
+    int r = read_pending_chunk(encoder, item, &data, error);
 
     if (r < 0)
         return r;
-    if (chunk_encode(encoder->coder, encoder->encoding->compression, encoder->buffer, chunk,
-                     &stored) < 0)
+    if (chunk_encode(encoder->coder, encoder->encoding->compression, data, chunk, &stored) < 0)
         return report_no_memory_for_pack(error);
-    if (stored == encoder->buffer && pending->spooled == 0 &&
-        item->input == pending->chunks->input &&
-        pending->range_count + 2 < TRANSFER_SEGMENTS_MAXIMUM)
-        return append_unchanged(encoder, chunk, error);
+    encoder->has_encoded |= stored != data || item->input != pending->chunks->input ||
+                            pending->range_count + 2 >= TRANSFER_SEGMENTS_MAXIMUM;
+    if (!encoder->has_encoded)
+        return append_unchanged(encoder, chunk, data, error);
     chunk->offset = pending->object.bytes;
     return append_spooled(encoder, stored, chunk->stored, error);
 }

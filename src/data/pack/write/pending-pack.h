@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A pack that is being written. At first it is only a list of ranges of local files. It stays that
- * as long as its chunks are stored unchanged; the rest goes to a file of the spool.
+ * as long as its chunks are stored unchanged, unless they are of a stream. The rest goes to a file
+ * of the spool.
  *
- * Codes: "snapshot-read", "snapshot-write", "disk-full", "out-of-memory", "system".
+ * Codes: "snapshot-read", "out-of-memory", "system".
  */
 #pragma once
 
@@ -23,7 +24,10 @@ struct pending_pack {
     struct pending_chunk *chunks; /* not zero; those of one file follow each other */
     size_t count;
     uint64_t covered; /* bytes of files */
-    uint64_t bound;   /* the pack will not be longer, apart from its salt */
+    /* Only for chunks of a stream: their one input, and the least of their starts. */
+    const struct pack_input *streamed;
+    uint64_t first_start;
+    uint64_t bound; /* the pack will not be longer, apart from its salt */
 
     /* Once it is encoded: ranges of the file of the first chunk, and then the spooled bytes. */
     struct object object;
@@ -45,7 +49,7 @@ struct pack_encoding {
     bool salted; /* random bytes at its end make the pack differ from all others */
 };
 
-/* Completes the chunks and the object. `spool` is an empty file. */
+/* Completes the chunks and the object. `spool` is a file, which is written from its start. */
 int pending_pack_encode(struct pending_pack *pending, const struct pack_encoding *encoding,
                         int spool, struct error *error);
 

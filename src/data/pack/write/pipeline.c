@@ -5,20 +5,26 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 
+#include "base/basic/clock.h"
 #include "base/basic/error-packet.h"
 #include "base/basic/file.h"
 #include "base/basic/ipc.h"
 #include "base/basic/text.h"
+#include "base/proc/cgroups.h"
 #include "data/copy/engine.h"
 #include "data/copy/thread-pool.h"
 #include "data/pack/write/range-queue.h"
 #include "data/pack/write/uploader.h"
 
 enum {
-    JOURNAL_POLL_MSEC = 4, /* its writers wake nobody */
+    /* The writers of a stream wake nobody. The second is for a packer that has work to do. */
+    STREAM_POLL_MSEC = 4,
+    BUSY_POLL_MSEC = 50,
+    MEMORY_POLL_USEC = 100000,
     RANGES_PER_THREAD = 3,
     OPENING_BYTES = 64 << 10, /* opening a file takes about as long as cutting these */
 };
@@ -48,7 +54,8 @@ struct pipeline {
     enum pipeline_phase phase;
     struct parent_list parents;
     struct range_queue *queue;
-    size_t journal_position;
+    uint64_t memory_usec; /* when the free memory is looked at again */
+    bool is_idle;
     unsigned threads;
 
     struct thread_pool *chunkers;
@@ -69,51 +76,26 @@ static void run_chunk_job(void *context, struct pool_job *base)
     CLEANUP(free_chunk_coder) struct chunk_coder *coder = chunk_coder_new(setup->key);
 
     job->result = chunker_cut_range(&job->range, setup->directory, coder, &job->error);
-}
-
-/* Reads a whole file of a known length. The caller frees `*data`, also after an error. */
-static int read_known_file(int fd, uint64_t length, char **data)
-{
-    *data = malloc(length + 1);
-    return *data ? file_read_at(fd, *data, length, 0) : -ENOMEM;
-}
-
-static int queue_remaining_files(struct pipeline *pipeline, struct error *error)
-{
-    const struct manifest *manifest = pipeline->manifest;
-    const struct manifest_file *file = manifest->bulk_index;
-    uint64_t sizes[MANIFEST_SHARDS_MAXIMUM];
-    struct extent_index index = {.shards = {.sizes = sizes,
-                                            .count = manifest->shard_count,
-                                            .model_sizes = manifest->model_sizes,
-                                            .model_count = manifest->model_count}};
-    CLEANUP(free_ptr) char *records = NULL;
-    CLEANUP(close_fd) int fd = -1;
-    int r;
-
-    if (!file)
-        return range_queue_complete(pipeline->queue, manifest, &index, error);
-    for (size_t i = 0; i < manifest->shard_count; i++)
-        sizes[i] = manifest->shards[i]->bytes;
-    fd = file_open_beneath(pipeline->setup->directory, file->path, O_RDONLY | O_NONBLOCK, 0);
-    r = fd < 0 ? fd : read_known_file(fd, file->bytes, &records);
-    if (r < 0)
-        return error_set(error, "snapshot-read", r, "Can't read '%s'", file->path);
-    r = extent_index_parse(records, file->bytes, &index, error);
-    return r < 0 ? r : range_queue_complete(pipeline->queue, manifest, &index, error);
+    /* A source that runs again may need the memory, and the main thread has no time to free it. */
+    if (setup->stream && job->range.left != UINT64_MAX)
+        shard_stream_trim(setup->stream);
 }
 
 static int accept_manifest(struct pipeline *pipeline, int fd, struct error *error)
 {
     CLEANUP(free_ptr) char *text = NULL;
     struct stat st;
-    int r = fstat(fd, &st) < 0 ? -errno : read_known_file(fd, (uint64_t)st.st_size, &text);
+    int r = fstat(fd, &st) < 0 ? -errno : 0;
 
+    if (r == 0) {
+        text = malloc((size_t)st.st_size + 1);
+        r = text ? file_read_at(fd, text, (size_t)st.st_size, 0) : -ENOMEM;
+    }
     if (r < 0)
         return error_set(error, "system", r, "Can't read the manifest");
     r = manifest_parse(text, (size_t)st.st_size, &pipeline->manifest, error);
     if (r == 0)
-        r = queue_remaining_files(pipeline, error);
+        r = range_queue_complete(pipeline->queue, pipeline->manifest, error);
     return r < 0 ? r
                  : uploader_put_layer(pipeline->uploader, LAYER_MANIFEST, text, (size_t)st.st_size,
                                       &pipeline->manifest_object, error);
@@ -121,20 +103,44 @@ static int accept_manifest(struct pipeline *pipeline, int fd, struct error *erro
 
 static bool is_following(const struct pipeline *pipeline)
 {
-    return pipeline->setup->journal && !pipeline->manifest;
+    return pipeline->setup->stream && !pipeline->manifest;
 }
 
-static int follow_journal(struct pipeline *pipeline, struct error *error)
+static bool has_stopped_writers(const struct pipeline *pipeline)
 {
-    const struct stored_extent *extent;
-    int r = 0;
+    return is_following(pipeline) && *shard_stream_waits(pipeline->setup->stream) > 0;
+}
 
-    while (r == 0 && is_following(pipeline) &&
-           (extent = journal_at(pipeline->setup->journal, pipeline->journal_position))) {
-        pipeline->journal_position++;
-        r = range_queue_follow(pipeline->queue, extent, error);
-    }
-    return r;
+static void end_idleness(struct pipeline *pipeline)
+{
+    if (!pipeline->is_idle)
+        return;
+    pipeline->is_idle = false;
+    thread_pool_raise_priority(pipeline->chunkers);
+    uploader_raise_priority(pipeline->uploader);
+}
+
+/* The source, the driver and other checkpoints take memory meanwhile. */
+static void follow_free_memory(struct pipeline *pipeline)
+{
+    const struct pipeline_setup *setup = pipeline->setup;
+    uint64_t usable;
+
+    if (setup->memory_reserve == 0 || clock_now_usec() < pipeline->memory_usec)
+        return;
+    usable = memory_usable();
+    shard_stream_limit_growth(setup->stream, usable - MIN(usable, setup->memory_reserve));
+    pipeline->memory_usec = clock_now_usec() + MEMORY_POLL_USEC;
+}
+
+static int follow_stream(struct pipeline *pipeline, struct error *error)
+{
+    if (!is_following(pipeline))
+        return 0;
+    if (has_stopped_writers(pipeline)) /* the source is now frozen until this has done its work */
+        end_idleness(pipeline);
+    follow_free_memory(pipeline);
+    return range_queue_follow(pipeline->queue, pipeline->setup->stream, error);
 }
 
 static int receive_command(struct pipeline *pipeline, struct error *error)
@@ -148,12 +154,10 @@ static int receive_command(struct pipeline *pipeline, struct error *error)
         return 0;
     if (n <= 0)
         return error_set(error, "system", ECANCELED, "The upload was given up");
-    thread_pool_raise_priority(pipeline->chunkers);
-    uploader_raise_priority(pipeline->uploader);
+    end_idleness(pipeline);
     if (command != PIPELINE_FINISH)
         return 0;
-    /* Only the whole journal shows whether a shard was written twice. */
-    r = follow_journal(pipeline, error);
+    r = follow_stream(pipeline, error);
     return r < 0 ? r : accept_manifest(pipeline, fd, error);
 }
 
@@ -192,8 +196,8 @@ static int plan_chunked_ranges(struct pipeline *pipeline, struct error *error)
     return 0;
 }
 
-/* Chunking waits for the encoders, which read the same bytes again: these should still be in the
- * page cache then. The size of a pack also depends on how much is known to be left. */
+/* Chunking waits for the encoders, which read the same bytes again: these stay in memory until
+ * then. The size of a pack also depends on how much is known to be left. */
 static void start_chunking(struct pipeline *pipeline)
 {
     const uint64_t most = (uint64_t)pipeline->threads * RANGES_PER_THREAD * INPUT_RANGE_BYTES;
@@ -217,10 +221,12 @@ static void start_chunking(struct pipeline *pipeline)
 
 static int load_parents(struct pipeline *pipeline, struct error *error)
 {
-    const uint64_t known = range_queue_bytes(pipeline->queue);
+    uint64_t known = range_queue_bytes(pipeline->queue);
     int r;
 
-    if (!pipeline->manifest && known < parents_break_even_bytes(&pipeline->parents))
+    if (has_stopped_writers(pipeline))
+        known = MAX(known, pipeline->setup->expected_bytes);
+    else if (!pipeline->manifest && known < parents_break_even_bytes(&pipeline->parents))
         return 0;
     parents_limit(&pipeline->parents, known);
     r = parents_load(&pipeline->parents, pipeline->setup->transfer, pipeline->setup->key,
@@ -230,28 +236,26 @@ static int load_parents(struct pipeline *pipeline, struct error *error)
 
 static int chunk_and_plan(struct pipeline *pipeline, struct error *error)
 {
-    int r = plan_chunked_ranges(pipeline, error);
+    int waits, r = plan_chunked_ranges(pipeline, error);
 
-    if (r == 0)
-        r = uploader_advance(pipeline->uploader, error);
     if (r < 0)
         return r;
-    start_chunking(pipeline);
-    if (pipeline->oldest || !range_queue_is_exhausted(pipeline->queue))
-        return 0;
-    r = plan_finish(&pipeline->plan, error);
-    if (r == 0)
-        r = uploader_confirm_shared(pipeline->uploader, error);
-    return r < 0 ? r : 1;
+    waits = plan_settle(&pipeline->plan, error);
+    r = waits < 0 ? waits : uploader_advance(pipeline->uploader, error);
+    if (r < 0)
+        return r;
+    if (!waits)
+        start_chunking(pipeline);
+    return !pipeline->oldest && range_queue_is_exhausted(pipeline->queue);
 }
 
-static int replace_missing(struct pipeline *pipeline, struct error *error)
+static int settle_last_chunks(struct pipeline *pipeline, struct error *error)
 {
     int r;
 
     if (uploader_load(pipeline->uploader).confirming > 0)
         return 0;
-    r = plan_replace_dropped(&pipeline->plan, error);
+    r = plan_finish(&pipeline->plan, error);
     return r < 0 ? r : 1;
 }
 
@@ -276,7 +280,7 @@ static int advance_phases(struct pipeline *pipeline, struct error *error)
     static int (*const steps[])(struct pipeline *,
                                 struct error *) = {[PHASE_WAITING] = load_parents,
                                                    [PHASE_CHUNKING] = chunk_and_plan,
-                                                   [PHASE_CONFIRMING] = replace_missing,
+                                                   [PHASE_CONFIRMING] = settle_last_chunks,
                                                    [PHASE_ENCODING] = upload_table};
     int r = 1;
 
@@ -285,7 +289,18 @@ static int advance_phases(struct pipeline *pipeline, struct error *error)
         if (r > 0)
             pipeline->phase++;
     }
+    plan_release(&pipeline->plan);
     return r < 0 ? r : uploader_advance(pipeline->uploader, error);
+}
+
+static int choose_wait_msec(const struct pipeline *pipeline)
+{
+    if (!is_following(pipeline))
+        return -1;
+    return thread_pool_load(pipeline->chunkers) >= pipeline->threads ||
+                   plan_next_pack(&pipeline->plan)
+               ? BUSY_POLL_MSEC
+               : STREAM_POLL_MSEC;
 }
 
 /* The phases come after the uploader, so that they have seen all that happened before the wait. */
@@ -297,14 +312,14 @@ static int run_phases(struct pipeline *pipeline, struct error *error)
            (pipeline->phase < PHASE_UPLOADING || uploader_load(pipeline->uploader).requests > 0)) {
         r = receive_command(pipeline, error);
         if (r == 0)
-            r = follow_journal(pipeline, error);
+            r = follow_stream(pipeline, error);
         if (r == 0)
             r = uploader_advance(pipeline->uploader, error);
         if (r == 0)
             r = advance_phases(pipeline, error);
         if (r == 0)
-            r = uploader_wait(pipeline->uploader, pipeline->socket,
-                              is_following(pipeline) ? JOURNAL_POLL_MSEC : -1, error);
+            r = uploader_wait(pipeline->uploader, pipeline->socket, choose_wait_msec(pipeline),
+                              error);
     }
     return r;
 }
@@ -361,6 +376,7 @@ int pipeline_run(int socket, void *context)
     struct pipeline pipeline = {.setup = setup,
                                 .socket = socket,
                                 .event = -1,
+                                .is_idle = setup->idle,
                                 .queue = range_queue_new(),
                                 .threads = copy_threads(0)};
     CLEANUP(upload_body_done) struct upload_body list = UPLOAD_BODY_INIT;

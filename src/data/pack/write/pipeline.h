@@ -4,21 +4,23 @@
 
 #include <stdatomic.h>
 
-#include "data/pack/write/journal.h"
 #include "data/pack/write/packer.h"
+#include "data/pack/write/stream.h"
 
 struct pipeline_setup {
     struct transfer *transfer;
     const struct data_key *key; /* NULL: the snapshot is not encrypted */
     struct cache *cache;
     enum compression compression;
-    const char *scratch;   /* may be NULL */
     parent_search *search; /* NULL: nothing is shared */
     void *search_context;
     int directory;
-    const struct journal *journal; /* may be NULL */
-    bool distrusts;                /* see packer_distrust_store() */
-    bool idle;                     /* see packer_follow() */
+    bool distrusts; /* see packer_distrust_store() */
+    /* These are set by packer_follow(). */
+    struct shard_stream *stream;
+    bool idle;
+    uint64_t expected_bytes;
+    uint64_t memory_reserve; /* that the stream leaves free; 0: it takes no free memory */
     /* In shared memory: bytes of files that need no sending, because they are zero, the store has
      * them, or compression has saved them. */
     atomic_uint_least64_t *skipped;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "data/pack/write/plan.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -12,10 +13,11 @@ enum {
     SMALL_CHUNKS = 2000000,
     LARGE_CHUNKS = 750000,
 
-    /* A pack goes over one slow connection, so speed comes from having many. They grow with the
-     * snapshot, so that the artifact can list them: 2 TB have about 9000. */
+    /* A pack goes over one slow connection, so speed comes from having many, and each is in memory
+     * meanwhile. They grow from 8 GiB on, so that the artifact can list them: 2 TB have about
+     * 13 000. */
     PACK_BYTES_FIRST = 8 << 20,
-    PACKED_SHARE = 256,
+    PACKED_SHARE = 1024,
     /* The last packs shrink again, so that all connections finish at about the same time. */
     PACK_BYTES_LAST = 4 << 20,
     LEFT_SHARE = 64,
@@ -25,8 +27,12 @@ enum {
     FRAGMENTATION_MAXIMUM = 16 * RUN_SPACING_BYTES,
 
     USED_SHARE = 4, /* a pack of another snapshot is kept alive for a quarter of its bytes */
-    /* Sharing takes the layers only up to this. The document has room for about 25 000. */
-    SHARED_LAYERS_MAXIMUM = 20000,
+    /* The document has room for about 25 000 layers, and own packs may need half of them. */
+    SHARED_PACKS_MAXIMUM = 11000,
+    /* So far may a stream go beyond a chunk that is not settled, or that is in an open pack. It
+     * grows like the packs. */
+    DISTANCE_FIRST = 64 << 20,
+    DISTANCE_SHARE = PACKED_SHARE / 2,
 };
 
 static int report_large_plan(struct error *error)
@@ -74,7 +80,7 @@ static int add_to_pending_pack(struct pack_plan *plan, struct pending_pack *pend
         return -ENOMEM;
     if (pending->count == 0) {
         pending->pack = (uint32_t)index->pack_count;
-        if (chunk_index_add_pack(index, &(struct indexed_pack){.own = true}) < 0)
+        if (chunk_index_add_pack(index, &(struct indexed_pack){.state = PACK_OWN}) < 0)
             return -ENOMEM;
     }
     *chunk = (struct chunk){
@@ -138,6 +144,29 @@ static uint32_t choose_shared(struct pack_plan *plan, const struct planned_file 
     return position;
 }
 
+/* A pack is wanted as soon as enough of it is used. */
+static int count_shared_chunk(struct pack_plan *plan, uint32_t position)
+{
+    struct chunk_index *index = &plan->index;
+    const struct chunk *chunk = &index->chunks[position];
+    struct indexed_pack *pack = &index->packs[chunk->pack];
+
+    if (pack->state != PACK_UNDERUSED)
+        return 0;
+    if (!plan->counted) /* all chunks of other snapshots are in the index by now */
+        plan->counted = calloc(index->chunk_count, sizeof *plan->counted);
+    if (!plan->counted || ARRAY_GROW(plan->wanted, plan->wanted_count) < 0)
+        return -ENOMEM;
+    pack->used += plan->counted[position] ? 0 : chunk->stored;
+    plan->counted[position] = true;
+    if (pack->used >= pack->object.bytes / USED_SHARE &&
+        plan->wanted_count < SHARED_PACKS_MAXIMUM) {
+        pack->state = PACK_WANTED;
+        plan->wanted[plan->wanted_count++] = chunk->pack;
+    }
+    return 0;
+}
+
 static int plan_chunk(struct pack_plan *plan, struct planned_file *file,
                       const struct input_range *range, size_t number)
 {
@@ -157,6 +186,8 @@ static int plan_chunk(struct pack_plan *plan, struct planned_file *file,
                                 file->input, chunk->start) < 0)
             return -ENOMEM;
     } else {
+        if (chunk->form != CHUNK_ZERO && count_shared_chunk(plan, position) < 0)
+            return -ENOMEM;
         plan->unpacked += chunk->length;
     }
     file->chunks[file->count++] = position;
@@ -185,8 +216,6 @@ int plan_add(struct pack_plan *plan, struct input_range *range, struct error *er
 
     if (!file)
         return report_large_plan(error);
-    if (range->input->stale)
-        return 0;
     if (range->chunk_size != plan_chunk_size(plan) || range->chunks->start != file->bytes) {
         range->chunk_size = plan_chunk_size(plan);
         range->from = file->bytes;
@@ -204,138 +233,110 @@ int plan_add(struct pack_plan *plan, struct input_range *range, struct error *er
     return r < 0 ? report_large_plan(error) : 0;
 }
 
-/* --- packs that are dropped --- */
+/* --- settling --- */
 
-static bool is_part_of_snapshot(const struct planned_file *file)
+static uint64_t choose_distance(const struct pack_plan *plan)
 {
-    return file->input && !file->input->stale;
+    return MAX((plan->packed + plan->unpacked) / DISTANCE_SHARE, DISTANCE_FIRST);
 }
 
-/* A stale input may have changed after it was cut, so its packs may not have what their digests
- * say. Other files may refer to them. */
-static void drop_stale_packs(struct pack_plan *plan, const struct planned_file *file)
+/* Chunks of a pack that is missing, or still underused after `distance` bytes, go into new packs.
+ * Returns 1 if a chunk has waited for the store for that long. */
+static int settle_file(struct pack_plan *plan, struct planned_file *file, uint64_t distance)
 {
-    struct chunk_index *index = &plan->index;
+    for (; file->settled < file->count; file->settled++) {
+        const uint32_t position = file->chunks[file->settled];
+        const bool is_due = file->bytes - file->settled_bytes > distance;
+        const struct chunk *chunk;
+        struct indexed_pack *pack;
 
-    for (size_t i = 0; i < file->count; i++) {
-        if (!(file->chunks[i] & PLANNED_ZEROS)) {
-            struct indexed_pack *pack = &index->packs[index->chunks[file->chunks[i]].pack];
-
-            pack->dropped |= pack->own;
+        if (position & PLANNED_ZEROS) {
+            file->settled_bytes += position & ~PLANNED_ZEROS;
+            continue;
         }
+        chunk = &plan->index.chunks[position];
+        pack = &plan->index.packs[chunk->pack];
+        if (pack->state == PACK_WANTED || (pack->state == PACK_UNDERUSED && !is_due))
+            return is_due;
+        if (pack->state == PACK_UNDERUSED)
+            pack->used -= chunk->stored;
+        if (pack->state < PACK_SHARED &&
+            add_to_pending_pack(plan, file->input->stream ? &file->open : &plan->mixed, position,
+                                file->input, file->settled_bytes) < 0)
+            return -ENOMEM;
+        file->settled_bytes += chunk->length;
     }
-}
-
-static int count_used_bytes(struct pack_plan *plan)
-{
-    struct chunk_index *index = &plan->index;
-    CLEANUP(free_ptr) bool *used = calloc(index->chunk_count + 1, sizeof *used);
-
-    if (!used)
-        return -ENOMEM;
-    for (size_t i = 0; i < plan->file_count; i++) {
-        const struct planned_file *file = &plan->files[i];
-
-        for (size_t k = 0; is_part_of_snapshot(file) && k < file->count; k++) {
-            if (!(file->chunks[k] & PLANNED_ZEROS))
-                used[file->chunks[k]] = true;
-        }
-    }
-    for (size_t i = 0; i < index->chunk_count; i++)
-        index->packs[index->chunks[i].pack].used += used[i] ? index->chunks[i].stored : 0;
     return 0;
 }
 
-static int compare_used(const void *left, const void *right)
+int plan_settle(struct pack_plan *plan, struct error *error)
 {
-    const struct indexed_pack *a = *(struct indexed_pack *const *)left;
-    const struct indexed_pack *b = *(struct indexed_pack *const *)right;
+    const uint64_t distance = choose_distance(plan);
+    bool waits = false;
 
-    if (a->used != b->used)
-        return a->used > b->used ? -1 : 1;
-    return (a > b) - (a < b);
+    for (struct planned_file *file = plan->files; file < plan->files + plan->file_count; file++) {
+        int r;
+
+        if (!file->input || !file->input->stream)
+            continue;
+        r = settle_file(plan, file, distance);
+        waits |= r > 0;
+        /* Among shared chunks and zeros, a pack may take very long to become full. */
+        if (r >= 0 && file->settled_bytes > file->open.first_start + distance)
+            r = close_pending_pack(plan, &file->open);
+        if (r < 0)
+            return report_large_plan(error);
+    }
+    return waits;
 }
 
-static int drop_underused_packs(struct chunk_index *index)
+static bool is_encoded(const struct pack_plan *plan, const struct pending_pack *pending)
 {
-    CLEANUP(free_ptr) struct indexed_pack **kept = calloc(index->pack_count + 1, sizeof *kept);
-    size_t count = 0, own = 0;
+    return plan->index.packs[pending->pack].object.bytes > 0;
+}
 
-    if (!kept)
-        return -ENOMEM;
-    for (size_t i = 0; i < index->pack_count; i++) {
-        struct indexed_pack *pack = &index->packs[i];
+void plan_release(struct pack_plan *plan)
+{
+    while (plan->full_encoded < plan->full_count &&
+           is_encoded(plan, &plan->full[plan->full_encoded]))
+        plan->full_encoded++;
+    for (struct planned_file *file = plan->files; file < plan->files + plan->file_count; file++) {
+        uint64_t needed = file->settled_bytes;
 
-        if (pack->own)
-            own++;
-        else if (pack->used == 0 || pack->used < pack->object.bytes / USED_SHARE)
-            pack->dropped = true;
-        else
-            kept[count++] = pack;
+        if (!file->input || !file->input->stream)
+            continue;
+        needed = MIN(needed, file->bytes - MIN(file->bytes, INPUT_RANGE_LOOKBACK_BYTES));
+        if (file->open.count > 0)
+            needed = MIN(needed, file->open.first_start);
+        for (size_t i = plan->full_encoded; i < plan->full_count; i++) {
+            if (plan->full[i].streamed == file->input && !is_encoded(plan, &plan->full[i]))
+                needed = MIN(needed, plan->full[i].first_start);
+        }
+        shard_stream_release(file->input->stream, file->input->shard, needed);
     }
-    qsort(kept, count, sizeof *kept, compare_used);
-    for (size_t i = 0; i < count; i++)
-        kept[i]->dropped = own + i >= SHARED_LAYERS_MAXIMUM;
-    return 0;
 }
 
 int plan_finish(struct pack_plan *plan, struct error *error)
-{
-    for (size_t i = 0; i < plan->file_count; i++) {
-        if (!is_part_of_snapshot(&plan->files[i]))
-            drop_stale_packs(plan, &plan->files[i]);
-    }
-    if (count_used_bytes(plan) < 0 || drop_underused_packs(&plan->index) < 0)
-        return report_large_plan(error);
-    return plan_replace_dropped(plan, error);
-}
-
-static int replace_in_file(struct pack_plan *plan, const struct planned_file *file)
-{
-    const struct chunk_index *index = &plan->index;
-    uint64_t start = 0;
-
-    for (size_t i = 0; i < file->count; i++) {
-        const uint32_t position = file->chunks[i];
-
-        if (position & PLANNED_ZEROS) {
-            start += position & ~PLANNED_ZEROS;
-            continue;
-        }
-        if (index->packs[index->chunks[position].pack].dropped &&
-            add_to_pending_pack(plan, &plan->mixed, position, file->input, start) < 0)
-            return -ENOMEM;
-        start += index->chunks[position].length;
-    }
-    return 0;
-}
-
-int plan_replace_dropped(struct pack_plan *plan, struct error *error)
 {
     int r = close_pending_pack(plan, &plan->mixed);
 
     plan->left = UINT64_MAX;
     for (size_t i = 0; r == 0 && i < plan->file_count; i++) {
-        if (is_part_of_snapshot(&plan->files[i]))
-            r = replace_in_file(plan, &plan->files[i]);
+        r = settle_file(plan, &plan->files[i], 0);
+        if (r == 0)
+            r = close_pending_pack(plan, &plan->files[i].open);
     }
     if (r == 0)
         r = close_pending_pack(plan, &plan->mixed);
+    assert(r <= 0);
     return r < 0 ? report_large_plan(error) : 0;
 }
 
 /* --- full packs --- */
 
-const struct pending_pack *plan_next_pack(struct pack_plan *plan)
+const struct pending_pack *plan_next_pack(const struct pack_plan *plan)
 {
-    for (; plan->full_taken < plan->full_count; plan->full_taken++) {
-        struct pending_pack *pending = &plan->full[plan->full_taken];
-
-        if (!plan->index.packs[pending->pack].dropped)
-            return pending;
-        pending_pack_done(pending);
-    }
-    return NULL;
+    return plan->full_taken < plan->full_count ? &plan->full[plan->full_taken] : NULL;
 }
 
 struct pending_pack plan_take_pack(struct pack_plan *plan)
@@ -348,7 +349,7 @@ void plan_record_pack(struct pack_plan *plan, const struct pending_pack *pending
     struct chunk_index *index = &plan->index;
 
     index->packs[pending->pack].object = pending->object;
-    for (size_t i = 0; !index->packs[pending->pack].dropped && i < pending->count; i++)
+    for (size_t i = 0; i < pending->count; i++)
         index->chunks[pending->chunks[i].position] = pending->chunks[i].chunk;
 }
 
@@ -364,6 +365,8 @@ void plan_done(struct pack_plan *plan)
     chunk_index_done(&plan->index);
     free(plan->files);
     free(plan->full);
+    free(plan->counted);
+    free(plan->wanted);
     *plan = (struct pack_plan){0};
 }
 
@@ -447,7 +450,7 @@ int plan_make_table(const struct manifest *manifest, const struct pack_plan *pla
     for (size_t i = 0; i < plan->file_count; i++) {
         const struct pack_input *input = plan->files[i].input;
 
-        if (input && !input->stale)
+        if (input)
             builder.planned[input->number] = &plan->files[i];
     }
     for (size_t i = 0; i < count; i++) {

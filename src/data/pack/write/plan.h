@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides for each chunk whether it is taken from a pack that has it, or goes into a new one. It
- * does no I/O, and the same ranges in the same order give the same packs.
+ * does no I/O. Without a stream, the same ranges in the same order give the same packs.
+ *
+ * A chunk is *settled* when its pack is certain: an own one, or one of another snapshot of which
+ * enough is used, and which the store has confirmed. Until then its bytes may still be needed. The
+ * chunks of files are settled at the end. Those of a stream can wait only for a short distance.
  *
  * Codes: "out-of-memory".
  */
@@ -20,6 +24,8 @@ struct planned_file {
     uint32_t *chunks;
     size_t count;
     uint64_t bytes;
+    size_t settled;           /* the first chunks */
+    uint64_t settled_bytes;   /* of these */
     struct pending_pack open; /* takes its new chunks, unless the file is small */
     uint32_t continued;       /* its last chunk that is not zero, if that is shared */
 };
@@ -34,7 +40,10 @@ struct pack_plan {
 
     struct pending_pack mixed; /* takes chunks of several files */
     struct pending_pack *full; /* in the order in which the uploader takes them */
-    size_t full_count, full_taken;
+    size_t full_count, full_taken, full_encoded;
+    bool *counted;    /* by position: the chunk is part of `used` of its pack */
+    uint32_t *wanted; /* the packs that have become PACK_WANTED */
+    size_t wanted_count;
     uint64_t packed, left;
     uint64_t fragmentation; /* see may_share_run() */
 };
@@ -45,15 +54,16 @@ enum chunk_size plan_chunk_size(const struct pack_plan *plan);
  * one was cut. It has corrected the range then, which has to be cut and passed again. */
 int plan_add(struct pack_plan *plan, struct input_range *range, struct error *error);
 
-/* After the last range: counts what is used of the packs of other snapshots, and drops those that
- * are not worth it. Calls plan_replace_dropped(). */
+/* Settles what it can of the chunks of streams. The caller changes each pack in `wanted` to
+ * PACK_SHARED or PACK_MISSING. Returns 1 if further ranges should wait for that. */
+int plan_settle(struct pack_plan *plan, struct error *error);
+/* Lets the stream reuse the memory that the plan no longer needs. */
+void plan_release(struct pack_plan *plan);
+/* Settles all chunks, after the last range and when no pack is PACK_WANTED. */
 int plan_finish(struct pack_plan *plan, struct error *error);
 
-/* Moves the chunks of dropped packs to new packs. */
-int plan_replace_dropped(struct pack_plan *plan, struct error *error);
-
 /* Returns the next full pack, or NULL. plan_take_pack() passes it to the caller. */
-const struct pending_pack *plan_next_pack(struct pack_plan *plan);
+const struct pending_pack *plan_next_pack(const struct pack_plan *plan);
 struct pending_pack plan_take_pack(struct pack_plan *plan);
 
 /* Records where an encoded pack has its chunks. */

@@ -14,11 +14,6 @@ struct queued_file {
     struct pack_input input;
     uint64_t known; /* bytes that are final */
     uint64_t taken; /* bytes that are in ranges */
-
-    /* The extents from the journal. */
-    size_t followed;
-    uint64_t history;
-    bool out_of_order;
 };
 
 struct file_list {
@@ -61,79 +56,35 @@ static struct queued_file *add_queued_file(struct range_queue *queue, const char
 
 static uint64_t count_waiting_bytes(const struct queued_file *file)
 {
-    return file->input.stale ? 0 : file->known - file->taken;
+    return file->known - file->taken;
 }
 
-static uint64_t extend_history(uint64_t history, const struct stored_extent *extent)
+static void extend_queued_file(struct range_queue *queue, struct queued_file *file, uint64_t bytes)
 {
-    return (history + extent->offset + extent->length) * 0x9e3779b97f4a7c15U + extent->mark;
+    queue->waiting += bytes - file->known;
+    file->known = bytes;
 }
 
-int range_queue_follow(struct range_queue *queue, const struct stored_extent *extent,
-                       struct error *error)
+int range_queue_follow(struct range_queue *queue, struct shard_stream *stream, struct error *error)
 {
-    struct queued_file *file = queue->growing[extent->shard];
+    for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAXIMUM; shard++) {
+        const uint64_t bytes = shard_stream_length(stream, shard);
+        struct queued_file **file = &queue->growing[shard];
 
-    if (!file) {
-        CLEANUP(free_ptr) char *path = text_format(BULK_DIRECTORY "/%u", extent->shard);
+        if (bytes == 0)
+            continue;
+        if (!*file) {
+            CLEANUP(free_ptr) char *path = text_format(BULK_DIRECTORY "/%u", shard);
 
-        file = queue->growing[extent->shard] = add_queued_file(queue, path, false);
+            *file = add_queued_file(queue, path, false);
+            if (!*file)
+                return report_exhausted(error);
+            (*file)->input.stream = stream;
+            (*file)->input.shard = shard;
+        }
+        extend_queued_file(queue, *file, bytes);
     }
-    if (!file)
-        return report_exhausted(error);
-    file->out_of_order |= extent->offset != file->known;
-    if (file->out_of_order)
-        return 0;
-    file->followed++;
-    file->history = extend_history(file->history, extent);
-    file->known += extent->length;
-    queue->waiting += extent->length;
     return 0;
-}
-
-struct extent_list {
-    struct stored_extent *extents;
-    size_t count;
-};
-
-static int compare_stored(const void *left, const void *right)
-{
-    const struct stored_extent *a = left, *b = right;
-
-    if (a->shard != b->shard)
-        return a->shard < b->shard ? -1 : 1;
-    if (a->offset != b->offset)
-        return a->offset < b->offset ? -1 : 1;
-    return (a->length > b->length) - (a->length < b->length);
-}
-
-/* Sorts the extents by where they are stored. */
-static int list_stored(const struct extent_index *index, struct extent_list *list)
-{
-    list->extents = calloc(index->count + 1, sizeof *list->extents);
-    if (!list->extents)
-        return -ENOMEM;
-    for (size_t i = 0; i < index->count; i++) {
-        if (extent_is_in_shard(&index->extents[i]))
-            list->extents[list->count++] = stored_extent_of(&index->extents[i]);
-    }
-    qsort(list->extents, list->count, sizeof *list->extents, compare_stored);
-    return 0;
-}
-
-/* Whether the journal has described the beginning of this shard. It has not if the job that wrote
- * the extents was given up. */
-static bool is_beginning_of(const struct queued_file *file, const struct manifest_file *shard,
-                            const struct extent_list *own)
-{
-    uint64_t history = 0;
-
-    if (file->out_of_order || file->followed > own->count ||
-        !text_equal(file->input.path, shard->path))
-        return false;
-    for (size_t i = 0; i < file->followed; i++)
-        history = extend_history(history, &own->extents[i]);
-    return history == file->history;
 }
 
 static int complete_file(struct range_queue *queue, struct queued_file *file,
@@ -141,44 +92,38 @@ static int complete_file(struct range_queue *queue, struct queued_file *file,
 {
     if (!file)
         return -ENOMEM;
-    file->known = entry->bytes;
+    extend_queued_file(queue, file, entry->bytes);
     file->input.number = (size_t)(entry - manifest->files);
-    file->input.stale = false;
-    queue->waiting += count_waiting_bytes(file);
     return 0;
 }
 
-static int complete_shards(struct range_queue *queue, const struct manifest *manifest,
-                           const struct extent_list *all)
+static bool has_streamed_shards(const struct range_queue *queue, const struct manifest *manifest)
 {
-    size_t next = 0;
-    int r = 0;
+    for (size_t i = 0; i < MANIFEST_SHARDS_MAXIMUM; i++) {
+        const struct queued_file *file = queue->growing[i];
 
-    for (size_t i = 0; i < queue->large.count; i++)
-        queue->large.files[i]->input.stale = true;
-    queue->waiting = 0;
-    for (size_t i = 0; r == 0 && i < manifest->shard_count; i++) {
-        struct extent_list own = {.extents = all->extents + next};
-        struct queued_file *file = queue->growing[i];
-
-        for (; next < all->count && all->extents[next].shard == i; next++)
-            own.count++;
-        if (!file || !is_beginning_of(file, manifest->shards[i], &own))
-            file = add_queued_file(queue, manifest->shards[i]->path, false);
-        r = complete_file(queue, file, manifest, manifest->shards[i]);
+        if (file && (i >= manifest->shard_count || manifest->shards[i]->bytes != file->known ||
+                     !text_equal(manifest->shards[i]->path, file->input.path)))
+            return false;
     }
-    return r;
+    return true;
 }
 
 int range_queue_complete(struct range_queue *queue, const struct manifest *manifest,
-                         const struct extent_index *index, struct error *error)
+                         struct error *error)
 {
-    struct extent_list all = {0};
-    int r = list_stored(index, &all);
+    int r = 0;
 
-    if (r == 0)
-        r = complete_shards(queue, manifest, &all);
-    free(all.extents);
+    if (!has_streamed_shards(queue, manifest))
+        return error_set(error, "snapshot-extents", EBADMSG,
+                         "The snapshot lacks bulk data that was sent for it");
+    for (size_t i = 0; r == 0 && i < manifest->shard_count; i++) {
+        struct queued_file *file = queue->growing[i];
+
+        r = complete_file(queue,
+                          file ? file : add_queued_file(queue, manifest->shards[i]->path, false),
+                          manifest, manifest->shards[i]);
+    }
     for (size_t i = 0; r == 0 && i < manifest->file_count; i++) {
         const struct manifest_file *entry = &manifest->files[i];
         const bool small = entry->bytes <= SMALL_FILE_BYTES;
@@ -225,6 +170,8 @@ bool range_queue_next(struct range_queue *queue, struct input_range *ret_range)
                                       .exact_to = last,
                                       .left = queue->complete ? queue->waiting : UINT64_MAX};
     file->taken += length;
+    if (file->input.stream)
+        shard_stream_take(file->input.stream, file->input.shard, file->taken);
     return true;
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Divides the files of a snapshot into ranges, without any I/O. It can start with shards that
- * still grow. If it gets only the manifest and the extents, the same files always give the same
- * ranges in the same order.
+ * still grow. If it gets only the manifest, the same files always give the same ranges in the same
+ * order.
  *
  * Codes: "out-of-memory".
  */
@@ -10,20 +10,17 @@
 
 #include "data/format/manifest.h"
 #include "data/pack/write/chunker.h"
-#include "data/pack/write/journal.h"
 
 struct range_queue;
 
 struct range_queue *range_queue_new(void);
 
-/* Adds an extent that was appended to its shard. */
-int range_queue_follow(struct range_queue *queue, const struct stored_extent *extent,
-                       struct error *error);
-
-/* Adds all the rest. If the extents of a shard differ from those that were followed, its input
- * becomes stale, and the shard is queued again as a new one. */
+/* Adds what was appended to the shards of a stream, which must outlive the queue. */
+int range_queue_follow(struct range_queue *queue, struct shard_stream *stream, struct error *error);
+/* Adds all the rest, after the last range_queue_follow(). "snapshot-extents": the manifest does not
+ * have the shards of the stream. */
 int range_queue_complete(struct range_queue *queue, const struct manifest *manifest,
-                         const struct extent_index *index, struct error *error);
+                         struct error *error);
 
 /* Returns the next range, without its chunk size. Those of a file come in order. False: there are
  * too few bytes for one, or none after range_queue_complete(). */

@@ -14,79 +14,13 @@
 #include "base/basic/array.h"
 #include "base/basic/text.h"
 #include "data/copy/thread-pool.h"
+#include "data/pack/write/spool.h"
 
 enum {
-    /* A pack on its way has up to two descriptors, and one that waits for the cache has one. */
-    REQUESTS_MAXIMUM = 256,
-    CACHING_MAXIMUM = 256,
+    REQUESTS_MAXIMUM = 256, /* a pack on its way has up to two descriptors */
     ENCODERS_PER_CACHE_WRITER = 4,
+    READERS = 32, /* each waits for one connection */
 };
-
-/* --- the spool --- */
-
-#define SPOOL_BYTES_MAXIMUM ((uint64_t)8 << 30)
-
-enum { MEMORY_BYTES = 128 << 20, FREE_SHARE = 4 };
-
-/* Unnamed files for the encoded packs. They take at most 8 GiB of the scratch directory, and a
- * quarter of its free space. If that is too little, they take 128 MiB of memory instead. One pack
- * always gets room. */
-struct spool {
-    const char *directory; /* NULL: only memory */
-    uint64_t sending;      /* bytes of the packs that the store does not have yet */
-    uint64_t caching;      /* of those that only wait for the cache */
-    uint64_t limit;        /* for both, as spool_add() has last found it */
-};
-
-/* The shards may still grow in the same file system, so this is asked each time. */
-static uint64_t measure_disk_limit(const struct spool *spool)
-{
-    struct statvfs space;
-
-    if (!spool->directory || statvfs(spool->directory, &space) < 0)
-        return 0;
-    return MIN(((uint64_t)space.f_bavail * space.f_frsize + spool->sending + spool->caching) /
-                   FREE_SHARE,
-               SPOOL_BYTES_MAXIMUM);
-}
-
-static int create_unnamed_file(const char *directory)
-{
-    CLEANUP(free_ptr) char *path = text_format("%s/.stasis-pack-XXXXXX", directory);
-    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-
-    if (fd >= 0)
-        return fd;
-    fd = mkostemp(path, O_CLOEXEC);
-    if (fd >= 0)
-        (void)unlink(path);
-    return fd;
-}
-
-/* Returns 1 and an empty file, and adds `bytes` to `sending`. The caller takes them off again. 0:
- * there is no room until it does. "system". */
-static int spool_add(struct spool *spool, uint64_t bytes, int *ret_fd, struct error *error)
-{
-    const uint64_t disk = measure_disk_limit(spool);
-    const bool on_disk = disk >= MAX(bytes, MEMORY_BYTES);
-    int fd;
-
-    spool->limit = on_disk ? disk : MEMORY_BYTES;
-    if (spool->sending > 0 && spool->sending + spool->caching + bytes > spool->limit)
-        return 0;
-    fd = on_disk ? create_unnamed_file(spool->directory) : -1;
-    if (fd < 0 && on_disk)
-        spool->directory = NULL;
-    if (fd < 0)
-        fd = memfd_create("stasis-pack", MFD_CLOEXEC);
-    if (fd < 0)
-        return error_set(error, "system", errno, "Can't create a file for a pack");
-    spool->sending += bytes;
-    *ret_fd = fd;
-    return 1;
-}
-
-/* --- uploads --- */
 
 enum upload_kind { UPLOAD_PACK, UPLOAD_LAYER, UPLOAD_SHARED /* is only looked up */ };
 
@@ -95,10 +29,13 @@ struct upload_job {
     struct pool_job job;
     enum upload_kind kind;
     struct pending_pack pending; /* only its object and its position, unless it is a new pack */
+    enum compression compression;
     int spool;
+    unsigned users; /* of a new pack: its upload, and the cache */
     struct upload_body body;
     struct transfer_request request;
-    struct sha256_state *reading; /* of the copy in the store, while that is read */
+    struct pool_job reading;            /* of the copy in the store */
+    struct sha256_state *stored_digest; /* of that copy, during the job and after it */
     unsigned wrong_reads;
 };
 
@@ -108,11 +45,14 @@ struct uploader {
     struct pack_plan *plan;
     struct transfer_channel *channel;
     struct thread_pool *encoders, *cache_writers;
+    struct thread_pool *readers; /* NULL until the store is distrusted with a pack */
     int event;
     struct spool spool;
     unsigned threads, requests, confirming;
     unsigned spooled_caching; /* packs that have a file of the spool, and wait for the cache */
+    size_t asked;             /* of the packs that the plan wants */
     bool idle, cache_is_urgent;
+    bool store_is_behind; /* the encoders have had to wait for it since the last pack began */
     struct upload_job **uploads;
     size_t count;
     json_t *requested; /* the digests of new packs */
@@ -123,11 +63,12 @@ struct uploader {
 
 static void run_encode_job(void *context, struct pool_job *job)
 {
-    const struct uploader *uploader = context;
+    struct pack_encoding encoding = ((const struct uploader *)context)->encoding;
     struct upload_job *pack = UPLOAD_OF(job, job);
 
+    encoding.compression = pack->compression;
     pack->request.result =
-        pending_pack_encode(&pack->pending, &uploader->encoding, pack->spool, &pack->request.error);
+        pending_pack_encode(&pack->pending, &encoding, pack->spool, &pack->request.error);
 }
 
 static void run_cache_job(void *context, struct pool_job *job)
@@ -148,17 +89,15 @@ int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, u
     struct uploader *uploader = *ret_uploader = allocate(sizeof *uploader);
     int r;
 
-    *uploader = (struct uploader){.setup = setup,
-                                  .encoding = {.directory = setup->directory,
-                                               .key = setup->key,
-                                               .compression = setup->compression,
-                                               .salted = !setup->search},
-                                  .plan = plan,
-                                  .event = event,
-                                  .spool.directory = setup->scratch,
-                                  .threads = threads,
-                                  .idle = setup->idle,
-                                  .requested = json_object()};
+    *uploader = (struct uploader){
+        .setup = setup,
+        .encoding = {.directory = setup->directory, .key = setup->key, .salted = !setup->search},
+        .plan = plan,
+        .event = event,
+        .spool = spool_for_threads(threads),
+        .threads = threads,
+        .idle = setup->idle,
+        .requested = json_object()};
     r = transfer_channel_new(setup->transfer, &uploader->channel, error);
     if (r == 0)
         r = thread_pool_start(threads, setup->idle, event, run_encode_job, uploader,
@@ -191,13 +130,19 @@ static int report_too_many(struct error *error)
     return error_set(error, "out-of-memory", ENOMEM, "Too many packs in a snapshot");
 }
 
-static void release_upload(struct upload_job *upload)
+static void release_upload(struct uploader *uploader, struct upload_job *upload)
 {
-    close_fd(&upload->spool);
+    spool_return(&uploader->spool, &upload->spool);
     upload_body_done(&upload->body);
     pending_pack_done(&upload->pending);
     error_done(&upload->request.error);
-    sha256_free(STEAL_PTR(upload->reading));
+    sha256_free(STEAL_PTR(upload->stored_digest));
+}
+
+static void end_use_of_pack(struct uploader *uploader, struct upload_job *pack)
+{
+    if (--pack->users == 0)
+        release_upload(uploader, pack);
 }
 
 static void submit_upload(struct uploader *uploader, struct upload_job *upload,
@@ -211,6 +156,19 @@ static void submit_upload(struct uploader *uploader, struct upload_job *upload,
     transfer_submit(uploader->channel, &upload->request);
 }
 
+/* While the store is what limits, the processors have time to save more bytes. Only the packs of a
+ * stream may depend on timing: a copy that is repeated has to find its own again. */
+static enum compression choose_compression(struct uploader *uploader,
+                                           const struct pending_pack *pending)
+{
+    const bool has_time = uploader->store_is_behind && pending->streamed;
+
+    uploader->store_is_behind = false;
+    return uploader->setup->compression == COMPRESSION_AUTO && has_time
+               ? COMPRESSION_AUTO_DENSE
+               : uploader->setup->compression;
+}
+
 static int start_encoding(struct uploader *uploader, struct error *error)
 {
     const struct pending_pack *pending;
@@ -220,13 +178,16 @@ static int start_encoding(struct uploader *uploader, struct error *error)
            (pending = plan_next_pack(uploader->plan))) {
         CLEANUP(close_fd) int fd = -1;
         struct upload_job *pack;
-        int r = spool_add(&uploader->spool, pending->bound, &fd, error);
+        int r = spool_take(&uploader->spool, pending->bound, &fd, error);
 
-        if (r <= 0)
+        if (r <= 0) {
+            uploader->store_is_behind |= thread_pool_load(uploader->encoders) < uploader->threads;
             return r;
+        }
         pack = add_upload(uploader, UPLOAD_PACK);
         if (!pack)
             return report_too_many(error);
+        pack->compression = choose_compression(uploader, pending);
         pack->pending = plan_take_pack(uploader->plan);
         pack->spool = steal_fd(&fd);
         thread_pool_add(uploader->encoders, &pack->job);
@@ -234,27 +195,46 @@ static int start_encoding(struct uploader *uploader, struct error *error)
     return 0;
 }
 
+/* The cache gets only the processor time that the upload leaves, until its packs fill the spool.
+ * One that is still too slow misses packs, and does not delay the upload. */
+static void pass_to_cache(struct uploader *uploader, struct upload_job *pack)
+{
+    const unsigned capacity = spool_capacity(&uploader->spool);
+
+    if (!uploader->setup->cache ||
+        (pack->pending.spooled > 0 && uploader->spooled_caching > capacity / 2)) {
+        cache_miss_pack(uploader->setup->cache);
+        return;
+    }
+    pack->users++;
+    uploader->spooled_caching += pack->pending.spooled > 0;
+    thread_pool_add(uploader->cache_writers, &pack->job);
+    if (!uploader->idle && !uploader->cache_is_urgent && uploader->spooled_caching > capacity / 8) {
+        uploader->cache_is_urgent = true;
+        thread_pool_raise_priority(uploader->cache_writers);
+    }
+}
+
 static void look_up_encoded(struct uploader *uploader, struct upload_job *pack)
 {
     const struct pending_pack *pending = &pack->pending;
     const struct sha256_hex hex = sha256_to_hex(&pending->object.digest);
-    const bool needed = !uploader->plan->index.packs[pending->pack].dropped &&
-                        !json_object_get(uploader->requested, hex.text);
+    const bool needed = !json_object_get(uploader->requested, hex.text);
     const uint64_t bytes = needed ? pending->object.bytes : 0;
 
     plan_record_pack(uploader->plan, pending);
     atomic_fetch_add(uploader->setup->skipped,
                      pending->covered > bytes ? pending->covered - bytes : 0);
-    uploader->spool.sending -= pending->bound;
     if (!needed) {
-        release_upload(pack);
+        release_upload(uploader, pack);
         return;
     }
-    uploader->spool.sending += pending->spooled;
     if (pending->spooled == 0)
-        close_fd(&pack->spool);
+        spool_return(&uploader->spool, &pack->spool);
     (void)json_object_set(uploader->requested, hex.text, json_true());
+    pack->users = 1;
     submit_upload(uploader, pack, TRANSFER_OBJECT_HEAD);
+    pass_to_cache(uploader, pack);
 }
 
 static bool take_cached(struct uploader *uploader)
@@ -265,52 +245,33 @@ static bool take_cached(struct uploader *uploader)
     if (!job)
         return false;
     pack = UPLOAD_OF(job, job);
-    uploader->spool.caching -= pack->pending.spooled;
     uploader->spooled_caching -= pack->pending.spooled > 0;
-    release_upload(pack);
+    end_use_of_pack(uploader, pack);
     return true;
 }
 
-int uploader_advance(struct uploader *uploader, struct error *error)
+static int look_up_wanted(struct uploader *uploader, struct error *error)
 {
-    while (take_cached(uploader)) {
-    }
-    for (struct pool_job *job; (job = thread_pool_take(uploader->encoders));) {
-        struct upload_job *pack = UPLOAD_OF(job, job);
+    const struct pack_plan *plan = uploader->plan;
 
-        if (pack->request.result < 0) {
-            error_move(error, &pack->request.error);
-            return pack->request.result;
-        }
-        look_up_encoded(uploader, pack);
+    for (; uploader->asked < plan->wanted_count; uploader->asked++) {
+        struct upload_job *upload = add_upload(uploader, UPLOAD_SHARED);
+
+        if (!upload)
+            return report_too_many(error);
+        upload->pending.pack = plan->wanted[uploader->asked];
+        upload->pending.object = plan->index.packs[upload->pending.pack].object;
+        uploader->confirming++;
+        submit_upload(uploader, upload, TRANSFER_OBJECT_HEAD);
     }
-    return start_encoding(uploader, error);
+    return 0;
 }
 
-/* Whether what waits for the cache has taken this part of the spool. */
-static bool is_cache_behind(const struct uploader *uploader, unsigned share)
+static void record_shared_pack(struct uploader *uploader, const struct upload_job *upload,
+                               enum pack_state state)
 {
-    return uploader->spool.caching > uploader->spool.limit / share ||
-           uploader->spooled_caching >= 2 * CACHING_MAXIMUM / share;
-}
-
-/* The cache gets only the processor time that the upload leaves, until its packs fill the spool.
- * One that is still too slow misses packs, and does not delay the upload. */
-static void pass_to_cache(struct uploader *uploader, struct upload_job *pack)
-{
-    uploader->spool.sending -= pack->pending.spooled;
-    if (!uploader->setup->cache || (pack->pending.spooled > 0 && is_cache_behind(uploader, 2))) {
-        cache_miss_pack(uploader->setup->cache);
-        release_upload(pack);
-        return;
-    }
-    uploader->spool.caching += pack->pending.spooled;
-    uploader->spooled_caching += pack->pending.spooled > 0;
-    thread_pool_add(uploader->cache_writers, &pack->job);
-    if (!uploader->idle && !uploader->cache_is_urgent && is_cache_behind(uploader, 8)) {
-        uploader->cache_is_urgent = true;
-        thread_pool_raise_priority(uploader->cache_writers);
-    }
+    uploader->plan->index.packs[upload->pending.pack].state = state;
+    uploader->confirming--;
 }
 
 static int upload_missing(struct uploader *uploader, struct upload_job *upload, struct error *error)
@@ -319,8 +280,7 @@ static int upload_missing(struct uploader *uploader, struct upload_job *upload, 
 
     error_done(&upload->request.error);
     if (upload->kind == UPLOAD_SHARED) {
-        uploader->plan->index.packs[upload->pending.pack].dropped = true;
-        uploader->confirming--;
+        record_shared_pack(uploader, upload, PACK_MISSING);
         return 0;
     }
     r = pending_pack_open(&upload->pending, uploader->setup->directory, upload->spool,
@@ -334,22 +294,44 @@ static void digest_stored_bytes(struct transfer_request *request, uint64_t offse
                                 size_t length)
 {
     (void)offset;
-    sha256_update(UPLOAD_OF(request, request)->reading, data, length);
+    sha256_update(UPLOAD_OF(request, request)->stored_digest, data, length);
 }
 
-static void read_stored_pack(struct uploader *uploader, struct upload_job *upload)
+static void run_read_job(void *context, struct pool_job *job)
+{
+    const struct uploader *uploader = context;
+    struct transfer_request *request = &UPLOAD_OF(job, reading)->request;
+    CLEANUP(free_transfer_channel) struct transfer_channel *channel = NULL;
+
+    request->result = transfer_channel_new(uploader->setup->transfer, &channel, &request->error);
+    if (request->result < 0)
+        return;
+    transfer_submit(channel, request);
+    while (!transfer_complete(channel, -1)) {
+    }
+}
+
+/* A thread does it, because one processor could not hash what a fast link brings. */
+static int read_stored_pack(struct uploader *uploader, struct upload_job *upload,
+                            struct error *error)
 {
     const struct object *object = &upload->pending.object;
+    int r = uploader->readers ? 0
+                              : thread_pool_start(READERS, false, uploader->event, run_read_job,
+                                                  uploader, &uploader->readers, error);
 
-    upload->reading = sha256_begin();
+    if (r < 0)
+        return r;
+    upload->stored_digest = sha256_begin();
     upload->request = transfer_get_request(object, 0, object->bytes, 1, digest_stored_bytes);
     uploader->requests++;
-    transfer_submit(uploader->channel, &upload->request);
+    thread_pool_add(uploader->readers, &upload->reading);
+    return 0;
 }
 
 static bool has_read_other_bytes(struct upload_job *upload)
 {
-    CLEANUP(free_sha256) struct sha256_state *state = STEAL_PTR(upload->reading);
+    CLEANUP(free_sha256) struct sha256_state *state = STEAL_PTR(upload->stored_digest);
     struct sha256 digest;
 
     if (!state || upload->request.result < 0)
@@ -363,10 +345,8 @@ static bool has_read_other_bytes(struct upload_job *upload)
 static int handle_wrong_read(struct uploader *uploader, struct upload_job *upload,
                              struct error *error)
 {
-    if (++upload->wrong_reads % TRANSFER_GET_ATTEMPTS != 0) {
-        read_stored_pack(uploader, upload);
-        return 0;
-    }
+    if (++upload->wrong_reads % TRANSFER_GET_ATTEMPTS != 0)
+        return read_stored_pack(uploader, upload, error);
     if (upload->wrong_reads == TRANSFER_GET_ATTEMPTS)
         return upload_missing(uploader, upload, error);
     return error_set(error, "snapshot-damaged", EBADMSG,
@@ -392,17 +372,41 @@ static int continue_upload(struct uploader *uploader, struct upload_job *upload,
         return request->result;
     }
     if (sent ? upload->wrong_reads > 0
-             : request->verb == TRANSFER_OBJECT_HEAD && uploader->setup->distrusts) {
-        read_stored_pack(uploader, upload);
-        return 0;
-    }
-    uploader->confirming -= upload->kind == UPLOAD_SHARED;
+             : request->verb == TRANSFER_OBJECT_HEAD && uploader->setup->distrusts)
+        return read_stored_pack(uploader, upload, error);
+    if (upload->kind == UPLOAD_SHARED)
+        record_shared_pack(uploader, upload, PACK_SHARED);
     if (upload->kind != UPLOAD_PACK)
         return 0;
     if (!sent && upload->wrong_reads < TRANSFER_GET_ATTEMPTS)
         atomic_fetch_add(uploader->setup->skipped, upload->pending.object.bytes);
-    pass_to_cache(uploader, upload);
+    end_use_of_pack(uploader, upload);
     return 0;
+}
+
+int uploader_advance(struct uploader *uploader, struct error *error)
+{
+    int r;
+
+    while (take_cached(uploader)) {
+    }
+    for (struct pool_job *job; (job = thread_pool_take(uploader->encoders));) {
+        struct upload_job *pack = UPLOAD_OF(job, job);
+
+        if (pack->request.result < 0) {
+            error_move(error, &pack->request.error);
+            return pack->request.result;
+        }
+        look_up_encoded(uploader, pack);
+    }
+    for (struct pool_job *job; uploader->readers && (job = thread_pool_take(uploader->readers));) {
+        uploader->requests--;
+        r = continue_upload(uploader, UPLOAD_OF(job, reading), error);
+        if (r < 0)
+            return r;
+    }
+    r = look_up_wanted(uploader, error);
+    return r < 0 ? r : start_encoding(uploader, error);
 }
 
 /* Returns whether `fd` is readable. The event is reset before the caller looks at the pools, so a
@@ -434,26 +438,6 @@ int uploader_wait(struct uploader *uploader, int fd, int timeout_msec, struct er
     if (!answered)
         (void)await_activity(uploader, fd, timeout_msec);
     return r;
-}
-
-int uploader_confirm_shared(struct uploader *uploader, struct error *error)
-{
-    const struct chunk_index *index = &uploader->plan->index;
-
-    for (size_t i = 0; i < index->pack_count; i++) {
-        struct upload_job *upload;
-
-        if (index->packs[i].own || index->packs[i].dropped)
-            continue;
-        upload = add_upload(uploader, UPLOAD_SHARED);
-        if (!upload)
-            return report_too_many(error);
-        upload->pending.pack = (uint32_t)i;
-        upload->pending.object = index->packs[i].object;
-        uploader->confirming++;
-        submit_upload(uploader, upload, TRANSFER_OBJECT_HEAD);
-    }
-    return 0;
 }
 
 int uploader_put_layer(struct uploader *uploader, const char *layer, const void *data,
@@ -501,12 +485,14 @@ void uploader_free(struct uploader *uploader)
         return;
     transfer_channel_free(uploader->channel);
     thread_pool_free(uploader->encoders);
+    thread_pool_free(uploader->readers);
     thread_pool_free(uploader->cache_writers);
     for (size_t i = 0; i < uploader->count; i++) {
-        release_upload(uploader->uploads[i]);
+        release_upload(uploader, uploader->uploads[i]);
         free(uploader->uploads[i]);
     }
     free(uploader->uploads);
+    spool_done(&uploader->spool);
     json_decref(uploader->requested);
     free(uploader);
 }

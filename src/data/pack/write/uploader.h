@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Uploads the full packs of a plan. Each is encoded by a thread, looked up in the store,
- * sent, and then added to the cache by another thread. Only uploader_await_cache() and
+ * Uploads the full packs of a plan. Each is encoded by a thread, looked up in the store and sent,
+ * while another thread adds it to the cache. Only uploader_await_cache() and
  * uploader_wait() wait.
  */
 #pragma once
@@ -19,17 +19,13 @@ int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, u
 /* See packer_raise_priority(). */
 void uploader_raise_priority(struct uploader *uploader);
 
-/* Goes on with what threads have finished, and begins to encode the packs for which there is
- * room. */
+/* Goes on with what threads have finished, and begins to encode the packs for which there is room.
+ * Asks the store for the packs of other snapshots that the plan wants, and records the answers. */
 int uploader_advance(struct uploader *uploader, struct error *error);
 
 /* Goes on with what the store has answered. If there is nothing, waits up to `timeout_msec` (-1: no
  * limit) until there is, a thread finishes a job, or `fd` is readable. */
 int uploader_wait(struct uploader *uploader, int fd, int timeout_msec, struct error *error);
-
-/* Asks the store for each pack of another snapshot that the plan still uses, and drops those that
- * it lacks. */
-int uploader_confirm_shared(struct uploader *uploader, struct error *error);
 
 /* Sends the manifest or the table, whose media type is `layer`. Encrypts it if there is a key. */
 int uploader_put_layer(struct uploader *uploader, const char *layer, const void *data,

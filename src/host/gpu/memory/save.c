@@ -12,6 +12,7 @@
 #include "base/basic/text.h"
 #include "data/bulk/sink.h"
 #include "data/copy/helper.h"
+#include "data/pack/write/stream.h"
 #include "host/gpu/memory/buffer.h"
 #include "host/gpu/memory/gpu.h"
 #include "host/gpu/memory/objects.h"
@@ -422,6 +423,8 @@ int device_save_prepare(struct bulk_writer *bulk, const struct device_save_optio
     if (r < 0)
         return r;
     device_worker_limit(save->helper, options->timeout_seconds);
+    if (bulk_writer_stream(bulk))
+        helper_excuse_waits(save->helper, shard_stream_waits(bulk_writer_stream(bulk)));
     *ret_save = STEAL_PTR(save);
     return 0;
 }

@@ -46,6 +46,10 @@ static void check_store(struct inspection *inspection)
     struct snapshot_size size;
     struct statvfs space;
     struct statfs kind;
+    const uint64_t device =
+        request->streams && !request->device_memory_stored ? 0 : request->device_memory;
+    /* The large ones among them are bulk data. */
+    const uint64_t uncertain = request->streams ? request->container_file_bytes : 0;
     uint64_t available, reserved, needed;
     bool exact = false;
 
@@ -54,25 +58,27 @@ static void check_store(struct inspection *inspection)
     available = (uint64_t)space.f_bavail * space.f_frsize;
     reserved = (uint64_t)space.f_bfree * space.f_frsize;
     snapshot_size_estimate(inspection, &size);
-    needed = snapshot_size_sum(&size, request->device_memory);
+    needed = snapshot_size_sum(&size, device);
     /* Refining reads memory of the processes, so it is only done if the estimate does not fit. */
     if (needed > available) {
         /* Automatic compression saves time, and may save no space at all. */
         exact =
             snapshot_size_refine(inspection, &size) &&
             (request->compression == COMPRESSION_NONE || request->compression == COMPRESSION_AUTO);
-        needed = snapshot_size_sum(&size, request->device_memory);
+        size.memory -= request->streams ? size.bulk : 0;
+        needed = snapshot_size_sum(&size, device);
     }
     if (needed > available) {
-        bool refused = exact && stores_data_as_is(&kind) && size.memory + size.files > reserved;
+        bool refused =
+            exact && stores_data_as_is(&kind) && size.memory + size.files - uncertain > reserved;
         CLEANUP(free_ptr) char *needed_text = text_bytes(needed);
         CLEANUP(free_ptr) char *free_text = text_bytes(refused ? reserved : available);
 
         finding_add(inspection, refused ? "disk-full" : "store-space",
                     refused ? PREFLIGHT_REFUSE : PREFLIGHT_WARN, NULL, NULL,
                     "%s%s will be written to %s, which has %s free",
-                    exact && request->device_memory == 0 ? "" : "up to ", needed_text,
-                    request->store, free_text);
+                    exact && device + uncertain == 0 ? "" : "up to ", needed_text, request->store,
+                    free_text);
     }
 }
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -238,7 +239,7 @@ bool snapshot_size_refine(const struct inspection *inspection, struct snapshot_s
     CLEANUP(memory_selection_done) struct memory_selection selection = MEMORY_SELECTION_INIT;
     CLEANUP(free_ptr)
     struct memory_process *processes = allocate((inspection->count + 1) * sizeof *processes);
-    uint64_t left_out;
+    uint64_t zeros;
 
     for (size_t i = 0; i < inspection->count; i++) {
         const struct process *process = inspection->processes[i].process;
@@ -247,7 +248,8 @@ bool snapshot_size_refine(const struct inspection *inspection, struct snapshot_s
     }
     if (memory_select(processes, inspection->count, &selection, NULL) < 0)
         return false;
-    left_out = add_bytes(selection.repeated_bytes, estimate_zeros(&selection));
-    size->memory -= left_out < size->memory ? left_out : size->memory;
+    zeros = estimate_zeros(&selection);
+    size->memory -= MIN(add_bytes(selection.repeated_bytes, zeros), size->memory);
+    size->bulk = MIN(selection.bytes - zeros, size->memory);
     return true;
 }

@@ -7,6 +7,7 @@
 struct snapshot_size { /* bytes */
     uint64_t memory;   /* of the processes; a restored copy needs as much again */
     uint64_t files;    /* deleted and temporary files, and files of a container */
+    uint64_t bulk;     /* of `memory`, after snapshot_size_refine() */
 };
 
 /* Returns all of it and `more` bytes, or UINT64_MAX if the sum is greater. */

@@ -255,8 +255,8 @@ static void record_warning(struct kube_recorder *recorder, const struct pod *pod
                            enum request_kind kind, const char *message)
 {
     /* The label is also for other programs, and saves them anew after each change. */
-    bool routine =
-        is_leaving(pod) || (pod && pod->automatic && text_ends_with(message, "[engine-not-found]"));
+    bool routine = is_leaving(pod) || text_ends_with(message, "[model-referred]") ||
+                   (pod && pod->automatic && text_ends_with(message, "[engine-not-found]"));
 
     record_event(recorder, pod, routine ? KUBE_EVENT_NORMAL : KUBE_EVENT_WARNING,
                  kind == REQUEST_CAPTURE ? "CheckpointWarning" : "RestoreWarning", message);

@@ -10,6 +10,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/log.h"
 #include "base/basic/text.h"
+#include "data/remote/protocol.h"
 #include "programs/transfer/bucket/url.h"
 #include "programs/transfer/values.h"
 #include "programs/transfer/wire.h"
@@ -40,7 +41,7 @@ static int add_mirror(struct mirrors *mirrors, const char *text, struct error *e
 
 int mirrors_configure(struct mirrors *ret_mirrors, struct error *error)
 {
-    CLEANUP(free_ptr) char *setting = value_of_variable("STASIS_STORE_MIRROR");
+    CLEANUP(free_ptr) char *setting = value_of_variable(MIRROR_VARIABLE);
     CLEANUP(mirrors_done) struct mirrors mirrors = MIRRORS_INIT;
 
     for (char *rest = setting; rest;) {

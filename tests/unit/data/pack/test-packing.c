@@ -25,7 +25,7 @@
 #define KIB ((size_t)1 << 10)
 #define MIB ((size_t)1 << 20)
 
-enum { PACKS_MAXIMUM = 64, BYTES_MAXIMUM = 32 << 20 };
+enum { PACKS_MAXIMUM = 64, BYTES_MAXIMUM = 128 << 20 };
 
 /* A snapshot with one shard, the one before it, and the packs of all. */
 struct scene {
@@ -33,8 +33,7 @@ struct scene {
     int directory;
     char *data;
     size_t bytes;
-    struct extent extents[BYTES_MAXIMUM >> 20];
-    size_t extent_count;
+    struct shard_stream *stream; /* NULL: the shard is in its file */
     struct pack_encoding encoding;
 
     struct range_queue *queue;
@@ -71,6 +70,7 @@ static int remove_scene(void **state)
         free(scene->packs[i]);
     plan_done(&scene->plan);
     range_queue_free(scene->queue);
+    shard_stream_free(scene->stream);
     chunk_table_done(&scene->table);
     pack_layout_done(&scene->layout);
     close_fd(&scene->directory);
@@ -106,7 +106,7 @@ static void write_shard(const struct scene *scene)
     CLEANUP(close_fd)
     int fd = openat(scene->directory, "bulk/0", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 
-    assert_int_equal(file_write_all(fd, scene->data, scene->bytes), 0);
+    assert_int_equal(file_write_all(fd, scene->data, scene->stream ? 0 : scene->bytes), 0);
 }
 
 static void keep_pack(struct scene *scene, const struct pending_pack *pending, int spool)
@@ -165,22 +165,41 @@ static void plan_ranges(struct scene *scene)
     }
 }
 
-/* Announces the whole MiB that the shard has. */
-static void follow_shard(struct scene *scene)
+static void answer_for_store(struct scene *scene)
 {
-    write_shard(scene);
-    for (; scene->extent_count < scene->bytes / MIB; scene->extent_count++) {
-        struct extent *extent = &scene->extents[scene->extent_count];
-        struct stored_extent stored;
+    for (size_t i = 0; i < scene->plan.wanted_count; i++)
+        scene->plan.index.packs[scene->plan.wanted[i]].state =
+            scene->loses_packs ? PACK_MISSING : PACK_SHARED;
+}
 
-        *extent = (struct extent){.form = EXTENT_PLAIN,
-                                  .length = MIB,
-                                  .stored = MIB,
-                                  .offset = scene->extent_count * MIB};
-        stored = stored_extent_of(extent);
-        assert_int_equal(range_queue_follow(scene->queue, &stored, NULL), 0);
+static bool is_released(const struct scene *scene, uint64_t offset)
+{
+    return shard_stream_read(scene->stream, 0, -1, &(char){0}, 1, offset) == -ENODATA;
+}
+
+/* Passes the new bytes of the shard through a stream, a MiB at a time, whose blocks are soon used
+ * again. Returns whether the plan has to wait for the store in the end. */
+static bool stream_shard(struct scene *scene, bool store_answers)
+{
+    int waits = 0;
+
+    if (!scene->stream)
+        scene->stream = shard_stream_new(&(struct stream_limits){.lead = 2 * INPUT_RANGE_BYTES});
+    write_shard(scene);
+    for (size_t done; (done = shard_stream_length(scene->stream, 0)) < scene->bytes;) {
+        assert_int_equal(shard_stream_append(scene->stream, 0, -1, scene->data + done,
+                                             MIN(MIB, scene->bytes - done), NULL),
+                         0);
+        assert_int_equal(range_queue_follow(scene->queue, scene->stream, NULL), 0);
+        plan_ranges(scene);
+        if (store_answers)
+            answer_for_store(scene);
+        waits = plan_settle(&scene->plan, NULL);
+        assert_in_range(waits, 0, 1);
+        plan_release(&scene->plan);
+        encode_packs(scene);
     }
-    plan_ranges(scene);
+    return waits;
 }
 
 static struct snapshot_objects list_packs(const struct scene *scene)
@@ -223,18 +242,14 @@ static void complete_snapshot(struct scene *scene)
     const struct manifest_file *shard = &file;
     const struct manifest manifest = {
         .files = &file, .file_count = 1, .shards = &shard, .shard_count = 1};
-    const struct extent_index extents = {.extents = scene->extents, .count = scene->extent_count};
-    struct chunk_index *index = &scene->plan.index;
     struct snapshot_objects objects;
 
     write_shard(scene);
-    assert_int_equal(range_queue_complete(scene->queue, &manifest, &extents, NULL), 0);
+    assert_int_equal(range_queue_complete(scene->queue, &manifest, NULL), 0);
     plan_ranges(scene);
     assert_true(range_queue_is_exhausted(scene->queue));
+    answer_for_store(scene);
     assert_int_equal(plan_finish(&scene->plan, NULL), 0);
-    for (size_t i = 0; i < index->pack_count; i++)
-        index->packs[i].dropped |= scene->loses_packs && !index->packs[i].own;
-    assert_int_equal(plan_replace_dropped(&scene->plan, NULL), 0);
     encode_packs(scene);
     chunk_table_done(&scene->table);
     pack_layout_done(&scene->layout);
@@ -253,7 +268,8 @@ static void begin_next_snapshot(struct scene *scene, bool shares)
     plan_done(&scene->plan);
     range_queue_free(scene->queue);
     scene->queue = range_queue_new();
-    scene->bytes = scene->extent_count = scene->sent = 0;
+    shard_stream_free(STEAL_PTR(scene->stream));
+    scene->bytes = scene->sent = 0;
     if (shares)
         assert_int_equal(chunk_index_add_table(&scene->plan.index, &scene->table, &objects), 0);
 }
@@ -372,45 +388,80 @@ static void test_many_small_changes_do_not_scatter_the_reads(void **state)
     assert_in_range(jumps, 30, 2 * (2 * 30 + 16) + 16);
 }
 
-static void test_what_was_followed_is_kept(void **state)
+static void test_a_stream_is_packed_while_it_grows(void **state)
 {
     struct scene *scene = *state;
 
-    append_tensor(scene, 1, 19 * MIB);
-    follow_shard(scene);
-    assert_true(scene->pack_count > 0);
-    append_tensor(scene, 2, 4 * KIB); /* the journal has missed it */
+    append_tensor(scene, 1, 40 * MIB + 4 * KIB);
+    assert_false(stream_shard(scene, true));
+    assert_true(scene->sent > 20 * MIB);
+    assert_true(is_released(scene, 20 * MIB));
     complete_snapshot(scene);
     assert_int_equal(scene->layout.pack_count, scene->pack_count);
+    for (size_t i = 0; i < scene->table.chunk_count; i++)
+        assert_int_equal(scene->table.chunks[i].offset % 4096, scene->table.chunks[i].start % 4096);
 }
 
-static void expect_first_pack_dropped(struct scene *scene)
+/* The second snapshot has `shared` bytes of the first one, a few new ones, and many zeros. */
+static void prepare_sparse_successor(struct scene *scene, size_t shared)
 {
-    scene->data[MIB] ^= 1;
+    append_tensor(scene, 1, 3 * MIB);
     complete_snapshot(scene);
-    for (size_t i = 0; i < scene->layout.pack_count; i++)
-        assert_false(sha256_equal(&scene->layout.packs[i].digest, &scene->objects[0].digest));
+    begin_next_snapshot(scene, true);
+    append_tensor(scene, 1, shared);
+    append_tensor(scene, 2, 64 * KIB);
+    append_tensor(scene, 0, 90 * MIB);
 }
 
-static void test_a_shard_with_other_contents_is_cut_again(void **state)
+static void test_a_stream_keeps_shared_bytes_until_the_store_has_answered(void **state)
 {
     struct scene *scene = *state;
 
-    append_tensor(scene, 1, 19 * MIB);
-    follow_shard(scene);
-    scene->extents[1].digest.bytes[0] = 1;
-    expect_first_pack_dropped(scene);
+    for (int loses = 0; loses < 2; loses++) {
+        begin_next_snapshot(scene, false);
+        scene->loses_packs = loses;
+        prepare_sparse_successor(scene, 3 * MIB);
+        assert_true(stream_shard(scene, false));
+        assert_false(is_released(scene, 0));
+        append_tensor(scene, 0, 2 * MIB);
+        assert_false(stream_shard(scene, true));
+        assert_true(is_released(scene, 70 * MIB));
+        complete_snapshot(scene);
+        assert_in_range(scene->sent, loses ? 3 * MIB : 1, loses ? 4 * MIB : 400 * KIB);
+    }
 }
 
-static void test_a_shard_that_was_written_twice_is_cut_again(void **state)
+static void test_a_stream_waits_a_while_for_more_of_a_pack(void **state)
 {
     struct scene *scene = *state;
 
-    append_tensor(scene, 1, 19 * MIB);
-    follow_shard(scene);
-    assert_int_equal(range_queue_follow(scene->queue, &(struct stored_extent){.length = MIB}, NULL),
-                     0);
-    expect_first_pack_dropped(scene);
+    for (size_t distance = 40 * MIB; distance <= 90 * MIB; distance += 50 * MIB) {
+        begin_next_snapshot(scene, false);
+        prepare_sparse_successor(scene, 600 * KIB);
+        scene->bytes = distance;
+        append_tensor(scene, 1, 3 * MIB);
+        memcpy(scene->data + distance, scene->data + distance + MIB, 2 * MIB);
+        scene->bytes -= MIB;
+        append_tensor(scene, 0, 12 * MIB);
+        assert_false(stream_shard(scene, true));
+        complete_snapshot(scene);
+        if (distance < 64 * MIB)
+            assert_in_range(scene->sent, 1, 400 * KIB);
+        else
+            assert_in_range(scene->sent, 600 * KIB, 1000 * KIB);
+    }
+}
+
+static void test_the_manifest_must_have_what_was_streamed(void **state)
+{
+    struct scene *scene = *state;
+    const struct manifest_file file = {.path = "bulk/0", .bytes = MIB, .shard = true};
+    const struct manifest_file *shard = &file;
+    const struct manifest manifest = {.shards = &shard, .shard_count = 1};
+
+    append_tensor(scene, 1, 2 * MIB);
+    assert_false(stream_shard(scene, true));
+    assert_int_equal(range_queue_complete(scene->queue, &manifest, NULL), -EBADMSG);
 }
 
 static void test_chunks_grow_in_a_large_snapshot(void **state)
@@ -455,7 +506,7 @@ static void test_two_terabytes_fit_into_an_artifact(void **state)
         }
     }
     assert_in_range(largest, PACK_BYTES_MAXIMUM - CHUNK_BYTES_MAXIMUM, PACK_BYTES_MAXIMUM);
-    assert_in_range(count, 8192, 11000);
+    assert_in_range(count, 8192, 14000);
 }
 
 #define WITH_SCENE(test) cmocka_unit_test_setup_teardown(test, create_scene, remove_scene)
@@ -470,9 +521,10 @@ int main(void)
         WITH_SCENE(test_a_pack_is_not_kept_for_a_small_part),
         WITH_SCENE(test_the_chunks_of_a_missing_pack_are_sent),
         WITH_SCENE(test_many_small_changes_do_not_scatter_the_reads),
-        WITH_SCENE(test_what_was_followed_is_kept),
-        WITH_SCENE(test_a_shard_with_other_contents_is_cut_again),
-        WITH_SCENE(test_a_shard_that_was_written_twice_is_cut_again),
+        WITH_SCENE(test_a_stream_is_packed_while_it_grows),
+        WITH_SCENE(test_a_stream_keeps_shared_bytes_until_the_store_has_answered),
+        WITH_SCENE(test_a_stream_waits_a_while_for_more_of_a_pack),
+        WITH_SCENE(test_the_manifest_must_have_what_was_streamed),
         WITH_SCENE(test_chunks_grow_in_a_large_snapshot),
         WITH_SCENE(test_two_terabytes_fit_into_an_artifact),
     };

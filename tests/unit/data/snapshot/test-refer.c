@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Saves memory with weights, replaces them with references, and loads every byte again. */
+/* Saves memory with weights, replaces them with references, and loads every byte again. Most cases
+ * run twice: with a search in the shards, and with a filter before a stream. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +16,9 @@
 #include "base/basic/text.h"
 #include "data/bulk/load.h"
 #include "data/bulk/sink.h"
+#include "data/model/filter.h"
 #include "data/model/refer.h"
+#include "data/pack/write/stream.h"
 #include "data/snapshot/models.h"
 #include "fixture.h"
 
@@ -29,6 +32,9 @@ static const struct model_set set = {files, FILES};
 static char *root;
 static struct snapshot_writer *writer;
 static struct snapshot *snapshot;
+static bool filters;
+static struct shard_stream *stream;
+static struct model_filter *filter;
 static uint64_t expected; /* bytes of the whole pages within tensors */
 
 static char *tensor_at(size_t file, size_t number)
@@ -62,11 +68,20 @@ static int set_up_models(void **state)
     return 0;
 }
 
+static int set_up_filter(void **state)
+{
+    filters = true;
+    return set_up_models(state);
+}
+
 static int tear_down_models(void **state)
 {
     (void)state;
     snapshot_free(STEAL_PTR(snapshot));
     snapshot_writer_free(STEAL_PTR(writer));
+    model_filter_free(STEAL_PTR(filter));
+    shard_stream_free(STEAL_PTR(stream));
+    filters = false;
     for (size_t i = 0; i < FILES; i++) {
         close_fd(&files[i].fd);
         free(files[i].path);
@@ -94,6 +109,37 @@ static int read_test_memory(void *context, struct copy_request *request)
     return 0;
 }
 
+static void install_filter(struct bulk_writer *bulk)
+{
+    model_filter_free(STEAL_PTR(filter));
+    shard_stream_free(stream);
+    stream = shard_stream_new(&(struct stream_limits){.lead = UINT64_MAX});
+    assert_int_equal(model_filter_new(&set, &filter, NULL), 0);
+    bulk_writer_set_stream(bulk, stream);
+    bulk_writer_set_matcher(bulk, model_filter_matcher(filter));
+}
+
+/* The shards of a stream go into their files, instead of to a store. */
+static int finish_references(struct found_weights *ret_weights, struct error *error)
+{
+    struct bulk_writer *bulk;
+    int r;
+
+    if (!filters)
+        return snapshot_writer_refer(writer, &set, NULL, ret_weights, error);
+    assert_int_equal(snapshot_writer_begin_bulk(writer, &bulk, NULL), 0);
+    bulk_writer_set_stream(bulk, stream);
+    r = model_filter_finish(filter, bulk, NULL, ret_weights, error);
+    for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAXIMUM; shard++) {
+        const uint64_t length = shard_stream_length(stream, shard);
+
+        assert_int_equal(shard_stream_read(stream, shard, -1, loaded, length, 0), 0);
+        if (length > 0)
+            assert_int_equal(file_write_at(bulk_writer_shard(bulk, shard), loaded, length, 0), 0);
+    }
+    return r;
+}
+
 static struct bulk_writer *save_test_memory(uint8_t kind, enum compression compression,
                                             size_t extent_bytes)
 {
@@ -112,6 +158,8 @@ static struct bulk_writer *save_test_memory(uint8_t kind, enum compression compr
     assert_int_equal(store_begin(fixture_store(root), "a", NULL, &writer, NULL), 0);
     snapshot_writer_set_compression(writer, compression);
     assert_int_equal(snapshot_writer_begin_bulk(writer, &bulk, NULL), 0);
+    if (filters)
+        install_filter(bulk);
     assert_int_equal(bulk_sink_new(bulk, 1, identify_memory, &kind, &sink, NULL), 0);
     job.sink = bulk_sink_endpoint(sink, BULK_OMITS_ZEROS);
     assert_int_equal(copy_run(&job, NULL), 0);
@@ -164,7 +212,7 @@ static void assert_referred(uint64_t referred)
 {
     struct found_weights weights = {1, 1};
 
-    assert_int_equal(snapshot_writer_refer(writer, &set, NULL, &weights, NULL), 0);
+    assert_int_equal(finish_references(&weights, NULL), 0);
     assert_int_equal(weights.found, expected);
     assert_int_equal(weights.referred, referred);
     assert_memory_is_restored(referred ? MANIFEST_FORMAT_MODELS : MANIFEST_FORMAT_BULK);
@@ -173,6 +221,18 @@ static void assert_referred(uint64_t referred)
 static void assert_expected_is_found(void)
 {
     assert_referred(expected);
+}
+
+/* A filter can't go back to the pieces before the first window that it recognizes. */
+static void assert_all_behind_windows_is_found(void)
+{
+    struct found_weights weights = {0};
+
+    assert_int_equal(finish_references(&weights, NULL), 0);
+    assert_in_range(weights.found, filters ? expected - (128 << 10) : expected, expected);
+    assert_int_equal(weights.referred, weights.found);
+    expected = weights.found;
+    assert_memory_is_restored(MANIFEST_FORMAT_MODELS);
 }
 
 static void test_tensors_are_found_in_every_kind_of_memory(void **state)
@@ -196,7 +256,7 @@ static void test_tensors_are_found_in_every_kind_of_memory(void **state)
         memset(memory + MEMORY - (512 << 10), 0, 256 << 10);
         save_test_memory(kinds[i], i % 2 ? COMPRESSION_ZSTD : COMPRESSION_NONE,
                          (size_t)64 << 10 << 2 * i);
-        assert_expected_is_found();
+        assert_all_behind_windows_is_found();
         assert_true(snapshot_bytes(snapshot) < (MEMORY - expected) / (i % 2 ? 3 : 2) * 2);
         assert_int_equal(snapshot_contents(snapshot)->model_count, 2);
     }
@@ -225,7 +285,7 @@ static void test_tensors_may_begin_alike(void **state)
         copy_to_memory(i * 1000000, tensor_at(0, i), TENSOR);
     }
     save_test_memory(EXTENT_PROCESS, COMPRESSION_NONE, 0);
-    assert_expected_is_found();
+    assert_all_behind_windows_is_found();
 }
 
 static void test_a_whole_file_is_found_across_its_tensors(void **state)
@@ -303,14 +363,60 @@ static void test_weights_stay_if_their_file_changes(void **state)
 
         save_test_memory(EXTENT_PROCESS, COMPRESSION_NONE, 0);
         assert_int_equal(ftruncate(files[0].fd, FILE_BYTES + change), 0);
-        assert_true(snapshot_writer_refer(writer, &set, NULL, &found, &error) < 0);
+        assert_true(finish_references(&found, &error) < 0);
         assert_string_equal(error.code, "model-changed");
         assert_non_null(strstr(error.message, files[0].path));
         assert_memory_is_restored(MANIFEST_FORMAT_BULK);
     }
 }
 
+static void test_a_filter_stores_no_weights(void **state)
+{
+    (void)state;
+    copy_to_memory(0, tensor_at(0, 0), (size_t)TENSORS * TENSOR);
+    save_test_memory(EXTENT_DEVICE, COMPRESSION_NONE, 0);
+    assert_int_equal(shard_stream_bytes(stream), MEMORY - expected);
+    assert_expected_is_found();
+    assert_int_equal(shard_stream_bytes(stream), MEMORY - expected);
+}
+
+/* The memory of the source is not looked at again. */
+static void test_a_filter_fails_if_its_weights_are_gone(void **state)
+{
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+    struct found_weights found;
+
+    (void)state;
+    memcpy(memory, tensor_at(0, 0), (size_t)3 * TENSOR);
+    save_test_memory(EXTENT_PROCESS, COMPRESSION_NONE, 0);
+    assert_int_equal(file_write_at(files[0].fd, "\xff", 1, TENSOR), 0);
+    assert_int_equal(ftruncate(files[0].fd, FILE_BYTES + 1), 0);
+    assert_true(finish_references(&found, &error) < 0);
+    assert_string_equal(error.code, "model-unreadable");
+    assert_non_null(strstr(error.message, files[0].path));
+}
+
+static void test_a_filter_refers_to_one_of_two_forms(void **state)
+{
+    char *consolidated = text_format("%s/consolidated.safetensors", root);
+
+    (void)state;
+    assert_int_equal(rename(files[0].path, consolidated), 0);
+    free(files[0].path);
+    files[0].path = consolidated;
+    memcpy(tensor_at(1, 0), tensor_at(0, 0), (size_t)3 * TENSOR);
+    copy_to_memory(0, tensor_at(1, 0), (size_t)TENSORS * TENSOR);
+    save_test_memory(EXTENT_DEVICE, COMPRESSION_NONE, 0);
+    assert_expected_is_found();
+    assert_int_equal(snapshot_contents(snapshot)->model_count, 1);
+    assert_string_equal(snapshot_contents(snapshot)->models[0].path, files[1].path);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up_models, tear_down_models)
+#define FILTERED(name)                                                  \
+    {                                                                   \
+        "filtered: " #name, name, set_up_filter, tear_down_models, NULL \
+    }
 
 int main(void)
 {
@@ -323,6 +429,15 @@ int main(void)
         TEST(test_the_loaded_one_of_two_forms_is_referred_to),
         TEST(test_other_data_keeps_its_format),
         TEST(test_weights_stay_if_their_file_changes),
+        FILTERED(test_tensors_are_found_in_every_kind_of_memory),
+        FILTERED(test_a_changed_byte_costs_its_page),
+        FILTERED(test_tensors_may_begin_alike),
+        FILTERED(test_a_whole_file_is_found_across_its_tensors),
+        FILTERED(test_a_file_is_referred_to_only_if_it_pays),
+        FILTERED(test_weights_stay_if_their_file_changes),
+        FILTERED(test_a_filter_stores_no_weights),
+        FILTERED(test_a_filter_fails_if_its_weights_are_gone),
+        FILTERED(test_a_filter_refers_to_one_of_two_forms),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

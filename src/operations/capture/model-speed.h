@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Whether a restore gets the weights sooner from the model's files or from the object store. */
+#pragma once
+
+#include "base/basic/error.h"
+
+struct capture;
+
+/* Measures both, as this machine sees them. Gives the models up if the store is clearly faster, and
+ * else says why in `referred`. Errors: those of the store, "interrupted". */
+int capture_models_compare_speeds(struct capture *capture, struct error *error);
