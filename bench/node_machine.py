@@ -18,10 +18,10 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from prefetch import drop_pages
-from slow_disk import SlowDisk
 from usage import Group
 
 from harness import SOURCE, alive, check, run, stores
+from harness.slow_disk import SlowDisk
 from harness.snapshotctl import Workload
 
 MIB = 1 << 20

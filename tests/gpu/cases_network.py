@@ -16,7 +16,7 @@ from llm_servers import Vllm
 
 NO_LIMIT = 0
 LIMIT_GBIT, STAND_IN_LIMIT_GBIT = 25, 1
-S5CMD_SETTINGS = ["--concurrency", 32, "--part-size", 8]  # much faster than its defaults (bench/store)
+S5CMD_SETTINGS = ["--concurrency", 32, "--part-size", 8]  # much faster than its defaults (bench/node)
 
 
 def find(env, name):

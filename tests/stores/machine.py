@@ -100,9 +100,10 @@ class Machine(Snapshotctl):
         """{reference: state}"""
         return {one["reference"]: one["state"] for one in self.call("list")["snapshots"]}
 
-    def start_workload(self, name="w", megabytes=12):
+    def start_workload(self, name="w", megabytes=12, file=None):
         """It has answered once, so it answers "ok 2" next."""
-        workload = self.run(name, [], [sys.executable, "-I", "-S", str(WORKLOAD), str(megabytes)])
+        workload = self.run(name, [], [sys.executable, "-I", "-S", str(WORKLOAD), str(megabytes),
+                                       *([str(file)] if file else [])])
         workload.wait_ready()
         workload.expect(1)
         return workload

@@ -19,6 +19,7 @@ suites += {
   'stores/test-keys': {'also': 'sanitized'},
   'stores/test-link': {},
   'stores/test-lost-packs': {'long': true, 'also': 'sanitized'},
+  'stores/test-node': {'long': true, 'also': 'sanitized'},
   'stores/test-outage': {'long': true},
   'stores/test-registry': {'also': 'sanitized'},
   'stores/test-registry-logins': {'also': 'sanitized'},

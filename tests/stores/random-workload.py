@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""usage: random-workload.py MEGABYTES
+"""usage: random-workload.py MEGABYTES [FILE]
 
-Has that much random memory. Prints "ready", and answers each SIGUSR1 with "ok N" if the memory is unchanged.
+Has that much random memory, or of the file. Prints "ready", and answers each SIGUSR1 with "ok N" if the memory is
+unchanged.
 """
 import itertools
 import mmap
@@ -13,7 +14,7 @@ PIECE = 1 << 20
 
 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
 memory = mmap.mmap(-1, int(sys.argv[1]) * PIECE, flags=mmap.MAP_PRIVATE)
-with open("/dev/urandom", "rb", buffering=0) as source:
+with open(sys.argv[2] if sys.argv[2:] else "/dev/urandom", "rb", buffering=0) as source:
     for offset in range(0, len(memory), PIECE):
         source.readinto(memoryview(memory)[offset:offset + PIECE])
 checksum = zlib.crc32(memory)

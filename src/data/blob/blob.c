@@ -6,7 +6,6 @@
 
 #include "base/basic/interrupt.h"
 #include "base/proc/cgroups.h"
-#include "base/proc/maps.h"
 #include "data/format/chunks.h"
 
 enum { READS_SCARCE = 8, READS_MINIMUM = 64, READS_MAXIMUM = 256, MEMORY_SHARE = 16 };
@@ -14,6 +13,12 @@ enum { READS_SCARCE = 8, READS_MINIMUM = 64, READS_MAXIMUM = 256, MEMORY_SHARE =
 int blobs_prepare(struct blobs *blobs, enum blobs_purpose purpose, struct error *error)
 {
     return blobs->ops->prepare ? blobs->ops->prepare(blobs, purpose, error) : 0;
+}
+
+void blobs_yield_ahead(struct blobs *blobs)
+{
+    if (blobs->ops->yield_ahead)
+        blobs->ops->yield_ahead(blobs);
 }
 
 int blobs_explain(struct blobs *blobs, int result, struct error *error)
@@ -45,9 +50,7 @@ int blobs_report(struct blobs *blobs, const char *path, int result, struct error
 
 uint64_t blob_affordable_memory(void)
 {
-    const uint64_t machine = memory_available(), group = cgroup_memory_left(getpid());
-
-    return MIN(machine, group) / MEMORY_SHARE;
+    return memory_usable() / MEMORY_SHARE;
 }
 
 struct blob_window blob_remote_window(unsigned threads)

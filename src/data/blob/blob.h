@@ -44,7 +44,7 @@ enum blobs_purpose {
 struct blobs {
     const struct blob_ops *ops;
     bool remote;    /* each read waits long, so reads should be large and many */
-    bool is_signed; /* checksums alone don't vouch for bytes from the cache of the node */
+    bool is_signed; /* checksums alone don't vouch for bytes */
     /* For object stores, after blobs_prepare(). */
     const struct chunk_table *table; /* data/format/chunks.h */
     struct cache *cache;             /* NULL: reads are not kept */
@@ -70,9 +70,9 @@ struct blob_io {
     /* Optional. A queue may call it within `read` whenever `done` has grown. These bytes are final,
      * and still in the cache of the processor. */
     void (*arrived)(struct blob_io *io);
-    /* The caller has checksums of its own, so bytes may come from the cache without a check. The
-     * queue then sets `unchecked`. If such a read fails or has wrong bytes, the caller repeats it
-     * without `caller_checks`, which repairs the cache. */
+    /* The caller has checksums of its own, so bytes may come from the cache or the store without a
+     * check. The queue then sets `unchecked`. If such a read fails or has wrong bytes, the caller
+     * repeats it without `caller_checks`, which repairs the cache. */
     bool caller_checks, unchecked;
     size_t done; /* 0 at first; in the end less than `length` only at the end of the blob */
     int result;  /* 0 or a negative errno; set before `complete` returns the read */
@@ -82,6 +82,8 @@ struct blob_ops {
     /* Optional. See blobs_prepare(). */
     int (*prepare)(struct blobs *blobs, enum blobs_purpose purpose, struct error *error);
 
+    /* Optional. See blobs_yield_ahead(). */
+    void (*yield_ahead)(struct blobs *blobs);
     /* Optional. Returns the failure for which a function has returned -EREMOTEIO. */
     int (*explain)(struct blobs *blobs, struct error *error);
 
@@ -120,6 +122,10 @@ struct blob_ops {
  * before there are threads or children. Without it, that is fetched on demand, and no cache is
  * used. Errors: those of the store, "snapshot-damaged", and those of data/format/chunks.h. */
 int blobs_prepare(struct blobs *blobs, enum blobs_purpose purpose, struct error *error);
+
+/* The loads have begun, and keep the link busy. From now on, reads with BLOB_AHEAD in any process
+ * leave to them what they can fetch as well, which saves a way through the cache. */
+void blobs_yield_ahead(struct blobs *blobs);
 
 /* Looks at the result of opening or reading a blob. If the store has failed or the wait for it was
  * interrupted, returns that error with its own code. Otherwise returns 0. */

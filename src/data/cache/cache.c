@@ -193,7 +193,7 @@ char *cache_problem(const struct cache *cache)
                            directory);
     default:
         return directory && atomic_load(&cache->status->missed)
-                   ? text_format("The cache '%s' has not kept up with the upload", directory)
+                   ? text_format("The cache '%s' has not kept up with the store", directory)
                    : NULL;
     }
 }

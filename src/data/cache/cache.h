@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The cache of a node: parts of the objects of object stores, in a directory that all operations
- * share. Only verified bytes enter it. It is never needed: whatever is missing or damaged is
+ * share. Its readers check what they get. It is never needed: whatever is missing or damaged is
  * fetched again, and a cache that is full or broken fails no operation. Each store has a folder of
  * its own, so that namespaces stay separate. One quota applies to all folders together.
  */
@@ -57,7 +57,7 @@ void cache_report(struct cache *cache, struct reporter *reporter);
 void cache_add_pack(struct cache *cache, const struct object *pack,
                     const struct transfer_segment *segments, size_t count);
 
-/* Records that such a pack is left out, because it can't wait for the cache. Later ones are still
+/* Records that bytes are left out, because they can't wait for the cache. Later ones are still
  * added. */
 void cache_miss_pack(struct cache *cache);
 

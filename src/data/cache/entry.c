@@ -18,16 +18,13 @@ enum {
     LOG_STEP = 256,              /* records that are read at a time */
     LOG_BYTES_MAXIMUM = 4 << 20, /* an entry with a longer log takes nothing more */
     COPY_STEP = 8 << 20,
-    SLOW_SECONDS = 3,
-    WRITEBACK_MINIMUM = 256 << 10,
-    WRITEBACK_MSEC = 250,
+    SLOW_SECONDS = 1,
 };
 
 /* How long the writes of this thread have waited, since the first one. */
 static _Thread_local struct {
     uint64_t begun_usec;
     double seconds;
-    double writeback_seconds;
 } waited;
 
 /* An empty one means nothing. */
@@ -132,7 +129,7 @@ int cache_entry_open(struct cache *cache, const struct object *object,
     if (fd < 0)
         return fd;
     fd = open_entry_file(cache, object, O_RDWR);
-    if (fd == -ENOENT)
+    if (fd == -ENOENT && cache_pace_allows(cache, 0))
         fd = cache_create_file(cache, object);
     writable = fd >= 0;
     if (fd == -EROFS || fd == -EACCES)
@@ -213,7 +210,8 @@ static bool take_allowance(struct cache *cache, uint64_t length)
     return cache->directory || atomic_fetch_sub(&cache->status->allowance, (int64_t)length) > 0;
 }
 
-enum cache_claim cache_entry_claim(struct cache_entry *entry, uint64_t offset, uint64_t length)
+enum cache_claim cache_entry_claim(struct cache_entry *entry, uint64_t offset, uint64_t length,
+                                   bool ahead)
 {
     bool present;
 
@@ -228,9 +226,10 @@ enum cache_claim cache_entry_claim(struct cache_entry *entry, uint64_t offset, u
     /* Another reader may have finished between the two steps. */
     cache_entry_refresh(entry);
     present = cache_entry_has(entry, offset, length);
-    if (!present && take_allowance(entry->cache, length))
+    if (!present && take_allowance(entry->cache, length) &&
+        (!ahead || cache_pace_reserve(entry->cache, length)))
         return CACHE_CLAIMED;
-    cache_entry_release(entry, offset, NULL, length);
+    cache_entry_release(entry, offset, NULL, length, false);
     return present ? CACHE_PRESENT : CACHE_REFUSED;
 }
 
@@ -260,21 +259,7 @@ static double count_seconds_asleep(struct thread_clocks before)
                : (double)(now.usec - before.usec) / 1e6 - (now.working - before.working);
 }
 
-/* The kernel would write gigabytes at once, and all that needs the journal of the file system would
- * wait behind them: new entries, and the records of the restore. If the disk can't keep up with
- * this, the page cache takes the bytes instead. */
-static void start_entry_writeback(const struct cache_entry *entry, uint64_t offset, size_t length)
-{
-    struct thread_clocks before;
-
-    if (waited.writeback_seconds > WRITEBACK_MSEC / 1e3)
-        return;
-    before = read_thread_clocks();
-    (void)sync_file_range(entry->fd, (off_t)offset, (off_t)length, SYNC_FILE_RANGE_WRITE);
-    waited.writeback_seconds += count_seconds_asleep(before);
-}
-
-/* Once there are many dirty pages, the kernel slows writers down to the speed of the disk. An
+/* The pace can't foresee all that slows a writer down, such as a limit of its control group. An
  * operation should then rather run at the speed of the network. */
 static void judge_write_speed(struct cache *cache, struct thread_clocks before)
 {
@@ -287,22 +272,24 @@ static void judge_write_speed(struct cache *cache, struct thread_clocks before)
 }
 
 void cache_entry_release(const struct cache_entry *entry, uint64_t offset, const void *data,
-                         size_t length)
+                         size_t length, bool ahead)
 {
     struct flock lock = describe_lock(F_UNLCK, offset, length);
 
-    if (data && takes_more_bytes(entry)) {
+    if (data && takes_more_bytes(entry) && (ahead || cache_pace_allows(entry->cache, length))) {
         const struct thread_clocks before = read_thread_clocks();
         int r = file_write_at(entry->fd, data, length, offset);
 
-        judge_write_speed(entry->cache, before);
         if (r == 0)
             r = append_record(entry, offset, length, true);
         if (r < 0)
             cache_give_up(entry->cache, CACHE_FAILED, r);
-        else if (length >= WRITEBACK_MINIMUM)
-            start_entry_writeback(entry, offset, length);
+        else
+            cache_pace_record(entry->cache, entry->fd, length);
+        judge_write_speed(entry->cache, before);
     }
+    if (ahead)
+        cache_pace_unreserve(entry->cache, length);
     (void)fcntl(entry->fd, F_OFD_SETLK, &lock);
 }
 
@@ -351,7 +338,8 @@ void cache_add_pack(struct cache *cache, const struct object *pack,
     if (cache_folder(cache) < 0)
         return;
     protect_added_pack(cache, pack);
-    if (cache_entry_open(cache, pack, &entry) < 0 || cache_entry_has(&entry, 0, pack->bytes))
+    if (cache_entry_open(cache, pack, &entry) < 0 || cache_entry_has(&entry, 0, pack->bytes) ||
+        !cache_pace_allows(cache, pack->bytes))
         return;
     /* A new file reads as zeros. */
     for (size_t i = 0; r == 0 && i < count && takes_more_bytes(&entry); i++) {
@@ -362,6 +350,8 @@ void cache_add_pack(struct cache *cache, const struct object *pack,
         r = append_record(&entry, 0, pack->bytes, true);
     if (r < 0)
         cache_give_up(cache, CACHE_FAILED, r);
+    else
+        cache_pace_record(cache, entry.fd, pack->bytes);
 }
 
 /* --- texts --- */

@@ -67,15 +67,17 @@ void cache_entry_refresh(struct cache_entry *entry);
 /* Makes no system call. */
 bool cache_entry_has(const struct cache_entry *entry, uint64_t offset, uint64_t length);
 
-/* A range that this entry has claimed already is CACHE_BUSY, too. */
-enum cache_claim cache_entry_claim(struct cache_entry *entry, uint64_t offset, uint64_t length);
+/* A range that this entry has claimed already is CACHE_BUSY, too. `ahead`: the bytes are fetched
+ * only for the cache, so the claim is refused unless it is sure to take them. */
+enum cache_claim cache_entry_claim(struct cache_entry *entry, uint64_t offset, uint64_t length,
+                                   bool ahead);
 
 /* Shows that the claims are still being worked on. Call it about once a second. */
 void cache_entry_touch(const struct cache_entry *entry);
 
-/* Ends a claim, and adds the verified bytes unless `data` is NULL. */
+/* Ends a claim, and adds the bytes unless `data` is NULL or the disk is busy. `ahead`: as above. */
 void cache_entry_release(const struct cache_entry *entry, uint64_t offset, const void *data,
-                         size_t length);
+                         size_t length, bool ahead);
 
 /* Forgets a range that is damaged. Returns false if the entry can't be changed. */
 bool cache_entry_drop(struct cache_entry *entry, uint64_t offset, uint64_t length);

@@ -24,6 +24,9 @@ struct cache_status {
     atomic_bool missed; /* see cache_miss_pack() */
     atomic_bool reported;
     atomic_int_least64_t allowance; /* bytes that a temporary cache still takes */
+    /* For pace.c, in bytes. */
+    atomic_uint_least64_t dirty_limit; /* 0: not known yet */
+    atomic_uint_least64_t written, reserved;
 };
 
 struct cache {
@@ -58,3 +61,13 @@ int cache_create_file(struct cache *cache, const struct object *object);
 int cache_open_protection(struct cache *cache);
 void cache_protect_object(const struct cache *cache, int protection, const struct object *object,
                           bool pinned);
+
+/* --- pace.c --- */
+
+/* Whether the disk can take so many bytes now without a delay. If not, the cache misses them. */
+bool cache_pace_allows(struct cache *cache, uint64_t length);
+/* The same for bytes that will come later. They count until cache_pace_unreserve(). */
+bool cache_pace_reserve(struct cache *cache, uint64_t length);
+void cache_pace_unreserve(struct cache *cache, uint64_t length);
+/* Call it after bytes were written to the file of an entry. */
+void cache_pace_record(struct cache *cache, int fd, uint64_t length);

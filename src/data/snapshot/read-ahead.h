@@ -15,5 +15,5 @@ struct helper *snapshot_read_ahead(const struct snapshot *snapshot);
 
 /* Starts to read from an object store into its cache, with the beginning of device memory if that
  * is wanted. Let it run beside the loads: they share the work through the cache, and stopping it
- * would waste the bytes that are on their way. */
+ * would waste the bytes that are on their way. See blobs_yield_ahead(). */
 struct helper *snapshot_download_ahead(const struct snapshot *snapshot, bool device_memory);

@@ -8,6 +8,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 #include "base/proc/tree.h"
+#include "data/blob/blob.h"
 #include "host/criu/images/reserve.h"
 #include "operations/restore/steps.h"
 
@@ -87,6 +88,7 @@ int restore_load_memory(struct restore *restore, struct error *error)
     phases_next(&restore->phases, "memory");
     /* Reading ahead has used the time that CRIU took. Now it would only compete for the disk. */
     helper_free(STEAL_PTR(restore->read_ahead));
+    blobs_yield_ahead(snapshot_blobs(restore->snapshot));
     r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)
         return r;

@@ -9,6 +9,7 @@
 
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
+#include "data/blob/file.h"
 #include "data/pack/read/private.h"
 
 enum {
@@ -95,6 +96,12 @@ static void wait_for_claimant(struct pack_queue *queue, struct read_part *part)
     queue->waiting_end = &part->next;
 }
 
+static enum cache_claim claim_part(const struct pack_queue *queue, const struct read_part *part)
+{
+    return cache_entry_claim(&part->cached->entry, part->offset, part->length,
+                             queue->access == BLOB_AHEAD);
+}
+
 static void obtain_missing_part(struct pack_queue *queue, struct read_part *part,
                                 enum cache_claim claim)
 {
@@ -109,14 +116,14 @@ static void obtain_missing_part(struct pack_queue *queue, struct read_part *part
         pack_requests_add(queue, part);
 }
 
-void pack_cache_release(struct pack_queue *queue, struct read_part *part, bool verified)
+void pack_cache_release(struct pack_queue *queue, struct read_part *part, bool accepted)
 {
     if (!part->claimed)
         return;
-    if (verified && queue->access == BLOB_AHEAD)
-        *queue->set->ahead += (int64_t)part->length;
-    cache_entry_release(&part->cached->entry, part->offset, verified ? part->bytes : NULL,
-                        part->length);
+    if (accepted && queue->access == BLOB_AHEAD)
+        queue->set->ahead->bytes += (int64_t)part->length;
+    cache_entry_release(&part->cached->entry, part->offset, accepted ? part->bytes : NULL,
+                        part->length, queue->access == BLOB_AHEAD);
     part->cached->claims--;
     part->claimed = false;
 }
@@ -135,20 +142,12 @@ bool pack_cache_is_trusted(const struct pack_queue *queue, const struct pack_rea
 
 static void count_cache_hit(const struct pack_set *set, size_t length)
 {
-    int_least64_t ahead = atomic_load(set->ahead), taken;
+    int_least64_t ahead = set->ahead->bytes, taken;
 
     do
         taken = MIN(ahead, (int64_t)length);
-    while (taken > 0 && !atomic_compare_exchange_weak(set->ahead, &ahead, ahead - taken));
+    while (taken > 0 && !atomic_compare_exchange_weak(&set->ahead->bytes, &ahead, ahead - taken));
     transfer_counters(set->transfer)->cached += length - (size_t)taken;
-}
-
-static int decode_cached_part(struct pack_queue *queue, struct read_part *part)
-{
-    const bool trusted = pack_cache_is_trusted(queue, part->read);
-
-    part->read->io->unchecked |= trusted;
-    return read_part_decode(queue, part, !trusted);
 }
 
 /* `result` is that of reading its bytes. */
@@ -157,7 +156,9 @@ static void finish_cached_part(struct pack_queue *queue, struct read_part *part,
     struct cache_entry *entry = &part->cached->entry;
 
     if (result == 0 && queue->access != BLOB_AHEAD) {
-        result = part->count > 0 ? decode_cached_part(queue, part) : 0;
+        result = part->count > 0
+                     ? read_part_decode(queue, part, !pack_cache_is_trusted(queue, part->read))
+                     : 0;
         if (result == 0)
             count_cache_hit(queue->set, part->length);
     }
@@ -168,7 +169,7 @@ static void finish_cached_part(struct pack_queue *queue, struct read_part *part,
     free(STEAL_PTR(part->owned));
     part->bytes = NULL;
     (void)cache_entry_drop(entry, part->offset, part->length);
-    obtain_missing_part(queue, part, cache_entry_claim(entry, part->offset, part->length));
+    obtain_missing_part(queue, part, claim_part(queue, part));
 }
 
 static void finish_local_read(struct pack_queue *queue, struct read_part *part, int result)
@@ -239,7 +240,7 @@ static void take_cached_part(struct pack_queue *queue, struct read_part *part)
         read_enclosing_blocks(queue, part);
         return;
     }
-    r = queue->access == BLOB_AHEAD ? 0 : read_part_provide_memory(part);
+    r = queue->access == BLOB_AHEAD ? 0 : read_part_provide_memory(queue, part);
     if (r == 0 && queue->access != BLOB_AHEAD &&
         pread(part->cached->entry.fd, part->bytes, part->length, (off_t)part->offset) !=
             (ssize_t)part->length)
@@ -321,7 +322,11 @@ static void advance_part(struct pack_queue *queue, struct read_part *rest)
         while (count < part->count && has_part_chunk(part, count) == present)
             count++;
         rest = count < part->count ? read_part_split(part, count) : NULL;
-        claim = cache_entry_claim(entry, part->offset, part->length);
+        claim = claim_part(queue, part);
+        part->bypasses_cache = claim == CACHE_PRESENT && queue->set->avoids_disk &&
+                               !file_page_is_cached(entry->fd, part->offset + part->length / 2);
+        if (part->bypasses_cache)
+            claim = CACHE_REFUSED;
         queue->has_skipped |= claim == CACHE_PRESENT || claim == CACHE_BUSY;
         if (claim == CACHE_PRESENT)
             take_cached_part(queue, part);
@@ -330,13 +335,23 @@ static void advance_part(struct pack_queue *queue, struct read_part *rest)
     }
 }
 
+void pack_cache_end_bypass(struct pack_queue *queue, struct read_part *part)
+{
+    queue->set->avoids_disk = false;
+    advance_part(queue, part);
+}
+
 void pack_cache_start(struct pack_queue *queue, struct read_part *part)
 {
     if (queue->set->base.cache && (part->read->io->caller_checks || !queue->set->temporary))
         part->cached = use_cached_pack(queue, part->pack);
+    if (part->cached && whole_pack_start(queue, part))
+        return;
     if (!part->cached)
         obtain_missing_part(queue, part, CACHE_REFUSED);
-    else if (!whole_pack_start(queue, part))
+    else if (queue->access == BLOB_AHEAD && queue->set->ahead->yields)
+        read_part_finish(queue, part, 0);
+    else
         advance_part(queue, part);
 }
 

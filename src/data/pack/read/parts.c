@@ -77,11 +77,12 @@ static bool needs_no_decoding(const struct read_part *part)
     return true;
 }
 
-int read_part_provide_memory(struct read_part *part)
+int read_part_provide_memory(const struct pack_queue *queue, struct read_part *part)
 {
     if (part->bytes)
         return 0;
-    if (!part->whole && needs_no_decoding(part))
+    /* The many buffers of reads ahead would each need pages, which these few use again. */
+    if (queue->access != BLOB_AHEAD && needs_no_decoding(part))
         part->bytes = (char *)part->read->io->buffer + locate_in_read(part->read, part->chunks[0]);
     else
         part->bytes = part->owned = malloc(part->length);
@@ -106,8 +107,10 @@ static int decode_cut_chunk(struct pack_queue *queue, const struct read_part *pa
     cut->chunk = chunk;
     cut->unchecked = !check;
     pack_read_take(part->read, cut);
-    for (const struct read_part *other = part->followers; other; other = other->next)
+    for (const struct read_part *other = part->followers; other; other = other->next) {
+        other->read->io->unchecked |= !check;
         pack_read_take(other->read, cut);
+    }
     return 0;
 }
 
@@ -143,6 +146,7 @@ int read_part_decode(struct pack_queue *queue, struct read_part *part, bool chec
     const bool is_object = ((const struct pack_blob *)read->io->blob)->is_object;
     size_t failed = SIZE_MAX;
 
+    read->io->unchecked |= !check;
     /* A queue reads either objects or files. */
     if (!queue->coder)
         queue->coder = chunk_coder_new(is_object ? NULL : queue->set->key);

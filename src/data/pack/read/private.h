@@ -20,19 +20,29 @@ enum pack_way {
     PACK_BEGUN, /* another read of this process fetches it whole, and reports a failure */
 };
 
+struct reads_ahead {
+    atomic_int_least64_t
+        bytes;          /* that are not used yet; they will come from the cache, but are no hits */
+    atomic_bool yields; /* see blobs_yield_ahead() */
+};
+
 struct pack_set {
     struct blobs base;
     struct transfer *transfer;
     const struct snapshot_objects *objects;
     const struct data_key *key; /* NULL: the snapshot is not encrypted */
     struct cache *node_cache;
-    struct cache *temporary; /* owned; only for shards */
-    struct blobs *entries;   /* the folder of `base.cache` */
-    int protection;          /* cache_protect() */
-    /* Bytes that were read ahead and not used yet; in memory that children share. They will come
-     * from the cache, but are no hits. */
-    atomic_int_least64_t *ahead;
+    struct cache *temporary;      /* owned; only for shards */
+    struct blobs *entries;        /* the folder of `base.cache` */
+    int protection;               /* cache_protect() */
+    struct reads_ahead *ahead;    /* in memory that children share; NULL without a cache */
     _Atomic(enum pack_way) *ways; /* for each pack; NULL: all by chunks */
+
+    /* The server of the packs has also sent the unsigned tag, so their digests vouch for no more
+     * than the checksums of a restore do. */
+    bool trusts_store;
+    /* The store is faster than the disk of the cache, which serves only from the page cache. */
+    atomic_bool avoids_disk;
 
     pthread_mutex_t loading; /* protects the next members */
     char *manifest, *sum;
@@ -85,8 +95,9 @@ struct read_part {
     size_t position;          /* in the read, of its first byte that is not delivered */
     struct open_pack *cached; /* NULL: the cache is not used for it */
     bool claimed;
-    bool whole;  /* it is all of its pack, has no chunks, and only goes into the cache */
-    char *bytes; /* of the range: in the buffer of the read, or in `owned` */
+    bool bypasses_cache; /* which has its bytes */
+    bool whole;          /* it is all of its pack, has no chunks, and only goes into the cache */
+    char *bytes;         /* of the range: in the buffer of the read, or in `owned` */
     char *owned;
 
     unsigned attempts, requests; /* the latter are pending */
@@ -170,7 +181,7 @@ struct read_part *read_part_new(struct pack_read *read, const struct chunk **chu
 struct read_part *read_part_split(struct read_part *part, size_t count);
 
 /* Sets `bytes`. Returns 0 or -ENOMEM. */
-int read_part_provide_memory(struct read_part *part);
+int read_part_provide_memory(const struct pack_queue *queue, struct read_part *part);
 
 /* Decodes `bytes` into the read, and with `check` compares the digests. -EBADMSG, -ENOMEM. */
 int read_part_decode(struct pack_queue *queue, struct read_part *part, bool check);
@@ -188,11 +199,13 @@ bool pack_cache_is_trusted(const struct pack_queue *queue, const struct pack_rea
 bool pack_cache_read_unchanged(struct pack_queue *queue, struct pack_read *read,
                                const struct chunk *first, size_t position, size_t length);
 
+/* Takes a part from the cache after all, because the store has failed to deliver it. */
+void pack_cache_end_bypass(struct pack_queue *queue, struct read_part *part);
 /* Takes a part from the cache, lets it wait for another reader, or requests it. */
 void pack_cache_start(struct pack_queue *queue, struct read_part *part);
 
-/* Ends the claim of a part, if it has one. Adds its bytes to the cache if they are `verified`. */
-void pack_cache_release(struct pack_queue *queue, struct read_part *part, bool verified);
+/* Ends the claim of a part, if it has one. Adds its bytes to the cache if they are `accepted`. */
+void pack_cache_release(struct pack_queue *queue, struct read_part *part, bool accepted);
 
 /* Looks at the waiting parts, if it is time for that. */
 void pack_cache_poll(struct pack_queue *queue);
@@ -204,6 +217,11 @@ bool pack_cache_collect(struct pack_queue *queue, bool wait);
 void pack_cache_show_progress(struct pack_queue *queue);
 
 void pack_cache_close(struct pack_queue *queue);
+
+/* --- disk-or-store.c --- */
+
+/* Whether the store would deliver clearly sooner what the cache has only on its disk. */
+bool pack_set_prefers_store(const struct pack_set *set);
 
 /* --- whole-packs.c --- */
 
@@ -222,6 +240,8 @@ struct read_part *whole_packs_check(struct pack_queue *queue);
 
 /* --- requests.c --- */
 
+/* Whether a read may get chunks from the store without a look at their digests. */
+bool pack_store_is_trusted(const struct pack_queue *queue, const struct pack_read *read);
 /* Adds a part that the store is asked for. Small ones wait for their neighbours. */
 void pack_requests_add(struct pack_queue *queue, struct read_part *part);
 

@@ -37,7 +37,8 @@ static bool share_cut_chunk(struct pack_queue *queue, struct pack_read *read,
         pack_read_take(read, &queue->kept);
         return true;
     }
-    if (chunk != queue->last_partial || !queue->leader || queue->leader->result == 0)
+    if (chunk != queue->last_partial || !queue->leader || queue->leader->result == 0 ||
+        (queue->leader->read->io->caller_checks && !read->io->caller_checks))
         return false;
     read->chunks[0] = chunk;
     follower = read_part_new(read, read->chunks, 1);

@@ -249,7 +249,10 @@ static int prepare_pack_set(struct blobs *blobs, enum blobs_purpose purpose, str
         return explained ? explained
                          : error_set(error, "snapshot-read", r, "Can't read the snapshot");
     }
-    blobs->cached = blobs->cache && is_wholly_cached(set);
+    set->trusts_store =
+        purpose == BLOBS_RESTORE && !blobs->is_signed && transfer_has_one_origin(set->transfer);
+    set->avoids_disk = purpose == BLOBS_RESTORE && blobs->cache && pack_set_prefers_store(set);
+    blobs->cached = blobs->cache && !set->avoids_disk && is_wholly_cached(set);
     if (purpose == BLOBS_RESTORE && !blobs->cache) {
         const uint64_t wanted = (uint64_t)copy_threads(0) * TEMPORARY_BYTES;
         const uint64_t affordable = blob_affordable_memory();
@@ -261,6 +264,14 @@ static int prepare_pack_set(struct blobs *blobs, enum blobs_purpose purpose, str
     if (blobs->cache && !blobs->cached)
         whole_packs_choose(set);
     return 0;
+}
+
+static void yield_pack_reads_ahead(struct blobs *blobs)
+{
+    const struct pack_set *set = (const struct pack_set *)blobs;
+
+    if (set->ahead)
+        set->ahead->yields = true;
 }
 
 /* The cache is read like a directory once it has everything. */
@@ -331,6 +342,7 @@ struct blobs *blobs_of_packs(struct transfer *transfer, struct cache *cache,
                              const struct snapshot_objects *objects, const struct data_key *key)
 {
     static const struct blob_ops ops = {.prepare = prepare_pack_set,
+                                        .yield_ahead = yield_pack_reads_ahead,
                                         .explain = explain_pack_failure,
                                         .open = open_pack_blob,
                                         .close = close_pack_blob,

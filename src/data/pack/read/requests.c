@@ -24,6 +24,19 @@ struct pack_request {
     struct read_part *arriving;
 };
 
+bool pack_store_is_trusted(const struct pack_queue *queue, const struct pack_read *read)
+{
+    return queue->set->trusts_store && read->io->caller_checks;
+}
+
+/* A read ahead needs no decoded bytes, unless it has to check them. */
+static int accept_part(struct pack_queue *queue, struct read_part *part)
+{
+    const bool trusted = pack_store_is_trusted(queue, part->read);
+
+    return trusted && queue->access == BLOB_AHEAD ? 0 : read_part_decode(queue, part, !trusted);
+}
+
 /* Only the parts that are arriving have memory of their own. */
 static void end_part_attempt(struct pack_queue *queue, struct read_part *part)
 {
@@ -45,7 +58,7 @@ static void receive_parts(struct transfer_request *base, uint64_t offset, const 
         const uint64_t from = MAX(start, part->offset);
         const uint64_t to = MIN(end, part->offset + part->length);
 
-        if (part->result == -ENOMEM || read_part_provide_memory(part) < 0) {
+        if (part->result == -ENOMEM || read_part_provide_memory(request->queue, part) < 0) {
             part->result = -ENOMEM;
         } else {
             memcpy(part->bytes + (from - part->offset), (const char *)data + (from - start),
@@ -53,7 +66,7 @@ static void receive_parts(struct transfer_request *base, uint64_t offset, const 
             part->received += to - from;
         }
         if (part->received == part->length && !part->whole) {
-            part->result = read_part_decode(request->queue, part, true);
+            part->result = accept_part(request->queue, part);
             end_part_attempt(request->queue, part);
         }
         if (to < part->offset + part->length)
@@ -185,6 +198,8 @@ static void repeat_or_finish(struct pack_queue *queue, struct read_part *part)
     if ((part->result == -EBADMSG || part->result == -ENOENT) &&
         ++part->attempts < TRANSFER_GET_ATTEMPTS)
         pack_requests_add(queue, part);
+    else if (part->result < 0 && part->bypasses_cache && !queue->cancelled)
+        pack_cache_end_bypass(queue, part);
     else
         finish_requested_part(queue, part, part->result);
 }

@@ -39,7 +39,6 @@ void whole_packs_choose(struct pack_set *set)
         use->stored += chunk->stored;
         use->decoded += chunk->length;
     }
-    free((void *)set->ways);
     set->ways = allocate((count + 1) * sizeof *set->ways);
     for (size_t i = 0; i < count; i++) {
         const uint64_t bytes = set->objects->packs[i].bytes;
@@ -65,7 +64,8 @@ bool whole_pack_start(struct pack_queue *queue, struct read_part *part)
     if (*way != PACK_WHOLE)
         return false;
     cache_entry_refresh(entry);
-    if (entry->present.count > 0 || cache_entry_claim(entry, 0, part->pack->bytes) != CACHE_CLAIMED)
+    if (entry->present.count > 0 ||
+        cache_entry_claim(entry, 0, part->pack->bytes, true) != CACHE_CLAIMED)
         return false;
     *way = PACK_BEGUN;
     part->whole = part->claimed = true;
@@ -81,7 +81,7 @@ bool whole_pack_start(struct pack_queue *queue, struct read_part *part)
 void whole_pack_add_arrived(struct pack_queue *queue, struct read_part *part)
 {
     if (!queue->arrived)
-        queue->check_usec = clock_now_usec() + CHECK_USEC;
+        queue->check_usec = queue->set->trusts_store ? 0 : clock_now_usec() + CHECK_USEC;
     part->next = queue->arrived;
     queue->arrived = part;
     queue->arrived_count++;
@@ -96,11 +96,16 @@ struct read_part *whole_packs_check(struct pack_queue *queue)
                             clock_now_usec() < queue->check_usec))
         return NULL;
     texts = allocate(queue->arrived_count * sizeof *texts);
-    for (const struct read_part *part = queue->arrived; part; part = part->next)
-        texts[count++] = (struct sha256_text){.data = part->bytes, .length = part->length};
+    for (const struct read_part *part = queue->arrived; part; part = part->next) {
+        if (!pack_store_is_trusted(queue, part->read))
+            texts[count++] = (struct sha256_text){.data = part->bytes, .length = part->length};
+    }
     sha256_of_each(texts, count);
     count = queue->arrived_count = 0;
     for (struct read_part *part = queue->arrived; part; part = part->next)
-        part->result = sha256_equal(&texts[count++].digest, &part->pack->digest) ? 0 : -EBADMSG;
+        part->result = pack_store_is_trusted(queue, part->read) ||
+                               sha256_equal(&texts[count++].digest, &part->pack->digest)
+                           ? 0
+                           : -EBADMSG;
     return STEAL_PTR(queue->arrived);
 }

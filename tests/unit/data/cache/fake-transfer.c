@@ -68,6 +68,11 @@ struct transfer_counters *transfer_counters(const struct transfer *transfer)
     return (struct transfer_counters *)(uintptr_t)&transfer->counters;
 }
 
+bool transfer_has_one_origin(const struct transfer *transfer)
+{
+    return transfer->one_origin;
+}
+
 int transfer_channel_new(struct transfer *transfer, struct transfer_channel **ret_channel,
                          struct error *error)
 {

@@ -18,6 +18,7 @@ struct transfer {
     struct transfer_counters counters;
     struct fake_object objects[FAKE_OBJECTS];
     size_t count;
+    bool one_origin;     /* see transfer_has_one_origin() */
     bool bad_mirror;     /* answers are wrong unless they are fresh */
     const char *failure; /* the code with which all requests fail, or NULL */
     atomic_bool silent;  /* nothing is answered for now */

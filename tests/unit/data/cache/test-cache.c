@@ -271,11 +271,11 @@ static void a_claim_lasts_while_it_shows_progress(void **state)
 
     assert_int_equal(cache_entry_open(scene->cache, pack, &first), 0);
     assert_int_equal(cache_entry_open(scene->cache, pack, &second), 0);
-    assert_int_equal(cache_entry_claim(&first, 0, pack->bytes), CACHE_CLAIMED);
+    assert_int_equal(cache_entry_claim(&first, 0, pack->bytes, false), CACHE_CLAIMED);
     assert_int_equal(futimens(first.fd, long_ago), 0);
     cache_entry_touch(&first);
-    assert_int_equal(cache_entry_claim(&second, 0, CACHE_BLOCK), CACHE_BUSY);
-    assert_int_equal(cache_entry_claim(&first, 0, CACHE_BLOCK), CACHE_BUSY);
+    assert_int_equal(cache_entry_claim(&second, 0, CACHE_BLOCK, false), CACHE_BUSY);
+    assert_int_equal(cache_entry_claim(&first, 0, CACHE_BLOCK, false), CACHE_BUSY);
     assert_int_equal(futimens(first.fd, long_ago), 0);
     assert_int_equal(restore_scene(scene), PACKED_SHARD);
     assert_int_equal(restore_scene(scene), 0);

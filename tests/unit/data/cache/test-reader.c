@@ -8,11 +8,17 @@
 #include <sys/param.h>
 
 #include <cmocka.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/statfs.h>
+#include <unistd.h>
 
 #include "base/basic/text.h"
+#include "data/blob/file.h"
 #include "data/cache/entry.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
+#include "data/pack/read/private.h"
 #include "data/store/version.h"
 #include "packed.h"
 
@@ -154,6 +160,103 @@ static void a_wrong_whole_pack_stays_out_of_the_cache(void **state)
     assert_int_equal(cache_entry_find(cache, &packed->objects.packs[0], &entry), 0);
     assert_int_equal(entry.present.count, 0);
     packed->packs[0][100] ^= 1;
+    assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
+}
+
+static struct blobs *open_for_restore(struct packed *packed, struct cache *cache, bool is_signed)
+{
+    struct blobs *blobs = blobs_of_packs(packed->transfer, cache, &packed->objects, packed->key);
+
+    blobs->is_signed = is_signed;
+    assert_int_equal(blobs_prepare(blobs, BLOBS_RESTORE, NULL), 0);
+    return blobs;
+}
+
+/* The bytes are forged so that they match the checksum of their extent. */
+static void digests_are_skipped_only_if_they_vouch_for_nothing(void **state)
+{
+    (void)state;
+    for (unsigned variant = 0; variant < 8; variant++) {
+        const bool one_origin = variant & 1, is_signed = variant & 2, restores = variant & 4;
+        CLEANUP(free_packed) struct packed *packed = packed_new(1, CUT_AT_EXTENTS);
+        CLEANUP(free_blobs) struct blobs *blobs = NULL;
+        const struct chunk *chunk;
+
+        packed->transfer->one_origin = one_origin;
+        blobs = restores ? open_for_restore(packed, NULL, is_signed) : packed_open(packed, NULL);
+        chunk = chunk_table_find(blobs->table, "bulk/0")->chunks;
+        packed->packs[chunk->pack][chunk->offset] = packed->shard[0] ^= 1;
+        assert_int_equal(digest_bytes(packed->shard, PACKED_EXTENT, &packed->extents[0].digest), 0);
+        assert_int_equal(packed_load(packed, blobs, NULL, NULL),
+                         one_origin && !is_signed && restores ? 0 : -EBADMSG);
+    }
+}
+
+static void checksums_find_what_a_trusted_store_damages(void **state)
+{
+    (void)state;
+    for (enum packed_cut cut = CUT_ANYWHERE; cut <= CUT_HEAP; cut++) {
+        CLEANUP(packed_remove_directory) char *directory = packed_directory();
+        CLEANUP(free_packed) struct packed *packed = packed_new(5, cut);
+        CLEANUP(free_cache)
+        struct cache *cache = cache_open(&(struct cache_options){directory}, "s3://a");
+        CLEANUP(free_blobs) struct blobs *cached = NULL, *uncached = NULL;
+
+        packed->transfer->one_origin = packed->transfer->bad_mirror = true;
+        uncached = open_for_restore(packed, NULL, false);
+        assert_int_equal(packed_load(packed, uncached, NULL, NULL), 0);
+        cached = open_for_restore(packed, cache, false);
+        assert_int_equal(packed_read_ahead(packed, cached, NULL), 0);
+        assert_int_equal(packed_load(packed, cached, NULL, NULL), 0);
+        /* The cache is repaired. */
+        packed->transfer->failure = "store-unreachable";
+        assert_int_equal(packed_load(packed, cached, NULL, NULL), 0);
+    }
+}
+
+static bool evict_from_page_cache(struct cache *cache, const struct object *pack)
+{
+    CLEANUP(cache_entry_close) struct cache_entry entry = {.fd = -1};
+
+    if (cache_entry_find(cache, pack, &entry) < 0)
+        return true;
+    assert_int_equal(fdatasync(entry.fd), 0);
+    assert_int_equal(posix_fadvise(entry.fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+    return !file_page_is_cached(entry.fd, 0);
+}
+
+static char *make_directory_on_disk(void)
+{
+    struct statfs fs;
+
+    assert_int_equal(statfs("/var/tmp", &fs), 0);
+    if ((fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC) ||
+        fs.f_bavail < fs.f_blocks / 5) {
+        print_message("/var/tmp is neither ext4 nor XFS, or has too little room for a cache\n");
+        skip();
+    }
+    return mkdtemp(text_copy("/var/tmp/stasis-cache-XXXXXX"));
+}
+
+static void a_slow_cache_still_serves_if_the_store_fails(void **state)
+{
+    CLEANUP(packed_remove_directory) char *directory = make_directory_on_disk();
+    CLEANUP(free_packed) struct packed *packed = packed_new(3, CUT_COMPRESSED);
+    CLEANUP(free_cache)
+    struct cache *cache = cache_open(&(struct cache_options){directory}, "s3://a");
+    CLEANUP(free_blobs) struct blobs *blobs = packed_open(packed, cache);
+    bool is_cold = true;
+
+    (void)state;
+    assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
+    ((struct pack_set *)blobs)->avoids_disk = true;
+    for (size_t i = 0; i < packed->objects.pack_count; i++)
+        is_cold &= evict_from_page_cache(cache, &packed->objects.packs[i]);
+    assert_true(is_cold);
+    fake_transfer_forget(packed->transfer);
+    assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
+    assert_true(packed_sent(packed) > packed->pack_bytes / 2);
+    packed->transfer->failure = "store-unreachable";
     assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
 }
 
@@ -344,6 +447,9 @@ int main(void)
         cmocka_unit_test(small_chunks_share_requests),
         cmocka_unit_test(compressed_packs_are_read_ahead_whole),
         cmocka_unit_test(a_wrong_whole_pack_stays_out_of_the_cache),
+        cmocka_unit_test(digests_are_skipped_only_if_they_vouch_for_nothing),
+        cmocka_unit_test(checksums_find_what_a_trusted_store_damages),
+        cmocka_unit_test(a_slow_cache_still_serves_if_the_store_fails),
         cmocka_unit_test(a_large_table_comes_in_ranges),
         cmocka_unit_test(altered_or_swapped_chunks_are_refused),
         cmocka_unit_test(the_manifest_needs_its_key),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A disk as slow as that of a rented node. The folder tests/ has to be in the path of modules."""
+"""A disk as slow as that of a rented node."""
 import contextlib
 import os
 import pathlib
@@ -22,7 +22,7 @@ class SlowDisk:
         if not (BLKIO / "blkio.throttle.read_bps_device").exists():
             raise Skip("a slow disk needs the controller blkio, of version 1 of control groups")
         self.rate = int(rate)
-        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="stasis-bench-", dir=parent)))
+        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="stasis-disk-", dir=parent)))
         image, self.path = folder / "image", folder / "disk"
         self.path.mkdir()
         image.touch()
