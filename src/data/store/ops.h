@@ -11,8 +11,8 @@
  * There are two kinds: directories (data/store/directory.h) and object stores. A version from
  * `list` may be gone when it is opened ("snapshot-missing"), and callers then ignore it.
  *
- * A capture is always written to a local directory first, because CRIU requires one. An object
- * store gets the files from there, through its packer.
+ * A capture always has a local directory, because CRIU requires one. The packer of an object store
+ * takes the files from there, and the shards from a stream (data/pack/write/stream.h).
  */
 #pragma once
 

@@ -132,6 +132,34 @@ static void test_helper_has_to_make_progress(void **state)
     error_done(&error);
 }
 
+static int helper_waits_for_another(void *context, const struct progress *progress,
+                                    struct error *error)
+{
+    atomic_uint_least64_t *waits = context;
+
+    (void)progress;
+    (void)error;
+    while (++*waits < 40)
+        (void)usleep(100 * 1000);
+    return 0;
+}
+
+static void test_helper_may_wait_for_another(void **state)
+{
+    atomic_uint_least64_t *waits =
+        mmap(NULL, sizeof *waits, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    struct helper *helper = NULL;
+
+    (void)state;
+    assert_int_equal(helper_start(helper_waits_for_another, waits, HELPER_REPORTS, &helper, NULL),
+                     0);
+    helper_require_progress(helper, "The test", 3);
+    helper_excuse_waits(helper, waits);
+    assert_int_equal(helper_finish(helper, NULL, NULL), 0);
+    helper_free(helper);
+    assert_int_equal(munmap(waits, sizeof *waits), 0);
+}
+
 /* Runs in a child, because a process remembers the signal that interrupted it. */
 static int run_interrupted(const char *root)
 {
@@ -171,6 +199,7 @@ int main(void)
         cmocka_unit_test(test_helper),
         cmocka_unit_test(test_helper_is_given_up),
         cmocka_unit_test(test_helper_has_to_make_progress),
+        cmocka_unit_test(test_helper_may_wait_for_another),
         cmocka_unit_test(test_interrupted),
     };
 

@@ -121,6 +121,24 @@ static void test_auto_chooses_by_contents(void **state)
     }
 }
 
+static void test_a_slow_link_is_worth_the_denser_codec(void **state)
+{
+    CLEANUP(free_chunk_coder) struct chunk_coder *coder = chunk_coder_new(NULL);
+
+    (void)state;
+    seed = 4;
+    for (enum sample sample = 0; sample < SAMPLES; sample++) {
+        struct chunk usual, dense;
+
+        fill_data(sample);
+        usual = encode_chunk(coder, COMPRESSION_AUTO, data, SIZE);
+        dense = encode_chunk(coder, COMPRESSION_AUTO_DENSE, data, SIZE);
+        assert_in_range(dense.stored, 1, usual.stored);
+        if (sample == RARE)
+            assert_in_range(dense.stored, 1, usual.stored * 3 / 4);
+    }
+}
+
 static void compare_kernels(unsigned layout, size_t length)
 {
     CLEANUP(free_ptr) void *first = allocate(floats_buffer_size(length));
@@ -247,6 +265,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_chunks_come_back),
         cmocka_unit_test(test_auto_chooses_by_contents),
+        cmocka_unit_test(test_a_slow_link_is_worth_the_denser_codec),
         cmocka_unit_test(test_kernels_agree_on_any_bytes),
         cmocka_unit_test(test_bytes_stay_the_same),
         cmocka_unit_test(test_each_altered_byte_is_refused),

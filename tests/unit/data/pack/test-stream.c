@@ -11,6 +11,7 @@
 #include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -187,6 +188,25 @@ static void test_the_disk_takes_what_a_silent_store_does_not(void **state)
     read_and_release_all(bench);
 }
 
+static void test_only_released_memory_returns_to_the_system(void **state)
+{
+    struct bench *bench = *state;
+    const void *released, *unread;
+    unsigned char resident = 0;
+
+    start_writers(bench, &(struct stream_limits){.lead = LEAD, .memory = 4 * SHARD_BYTES});
+    for (unsigned i = 0; i < SHARDS; i++)
+        assert_int_equal(helper_await(bench->writers[i].helper, -1, NULL, NULL), 0);
+    released = shard_stream_view(bench->stream, 0, 0, 1);
+    unread = shard_stream_view(bench->stream, 0, LEAD, 1);
+    shard_stream_take(bench->stream, 0, LEAD);
+    shard_stream_release(bench->stream, 0, LEAD);
+    shard_stream_trim(bench->stream);
+    assert_int_equal(mincore((void *)released, 1, &resident), 0);
+    assert_false(resident & 1);
+    assert_int_equal(*(const uint64_t *)unread, (uint64_t)LEAD * SHARDS);
+}
+
 static void test_writers_end_with_the_packer(void **state)
 {
     struct bench *bench = *state;
@@ -207,6 +227,7 @@ int main(void)
         WITH_BENCH(test_writers_wait_for_the_packer),
         WITH_BENCH(test_free_memory_lets_them_go_on),
         WITH_BENCH(test_the_disk_takes_what_a_silent_store_does_not),
+        WITH_BENCH(test_only_released_memory_returns_to_the_system),
         WITH_BENCH(test_writers_end_with_the_packer),
     };
 
