@@ -168,7 +168,7 @@ def test_packs_are_always_wrong(machine, store, link):
 
 
 @pytest.mark.parametrize("fault", ["server-error", "lost-answer", "wrong-bytes-up"])
-@pytest.mark.long(but=["minio-lost-answer"])
+@pytest.mark.long(but=["minio-lost-answer", "registry-wrong-bytes-up"])
 def test_the_last_request_of_a_checkpoint_always_fails(machine, store, link, fault):
     """If it has reached the server, the checkpoint may find that out and succeed."""
     codes = {"server-error": ["store-server"], "lost-answer": ["store-unreachable"],

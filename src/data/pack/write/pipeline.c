@@ -306,22 +306,23 @@ static int choose_wait_msec(const struct pipeline *pipeline)
 /* The phases come after the uploader, so that they have seen all that happened before the wait. */
 static int run_phases(struct pipeline *pipeline, struct error *error)
 {
-    int r = 0;
+    for (;;) {
+        int r = receive_command(pipeline, error);
 
-    while (r == 0 &&
-           (pipeline->phase < PHASE_UPLOADING || uploader_load(pipeline->uploader).requests > 0)) {
-        r = receive_command(pipeline, error);
         if (r == 0)
             r = follow_stream(pipeline, error);
         if (r == 0)
             r = uploader_advance(pipeline->uploader, error);
         if (r == 0)
             r = advance_phases(pipeline, error);
-        if (r == 0)
-            r = uploader_wait(pipeline->uploader, pipeline->socket, choose_wait_msec(pipeline),
-                              error);
+        /* The last request may have been that of a thread, and then nothing would end the wait. */
+        if (r < 0 ||
+            (pipeline->phase == PHASE_UPLOADING && uploader_load(pipeline->uploader).requests == 0))
+            return r;
+        r = uploader_wait(pipeline->uploader, pipeline->socket, choose_wait_msec(pipeline), error);
+        if (r < 0)
+            return r;
     }
-    return r;
 }
 
 static int list_objects(const struct pipeline *pipeline, struct upload_body *ret_list,
