@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""usage: random-workload.py MEGABYTES [FILE]
+"""usage: random-workload.py MEGABYTES [FILE [WORD...]]
 
 Has that much random memory, or of the file. Prints "ready", and answers each SIGUSR1 with "ok N" if the memory is
 unchanged.

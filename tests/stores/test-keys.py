@@ -89,7 +89,7 @@ def test_a_workload_comes_back_and_its_secret_is_in_neither_store_nor_cache(site
     secret, cache = secrets.token_hex(16), folder / "cache"
     machine.local["STASIS_CACHE"] = str(cache)
     machine.checkpoint_options = ["--compress", "none"]
-    workload = machine.run("w", [], [sys.executable, "-I", "-S", str(WORKLOAD), "1", secret])
+    workload = machine.run("w", [], [sys.executable, "-I", "-S", str(WORKLOAD), "1", "/dev/urandom", secret])
     workload.wait_ready()
 
     site.use({"trusted.pem": "b.pub"} | BOTH)
