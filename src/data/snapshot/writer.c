@@ -154,6 +154,12 @@ void snapshot_writer_distrust_store(struct snapshot_writer *writer)
         packer_distrust_store(writer->upload->packer);
 }
 
+void snapshot_writer_share_nothing(struct snapshot_writer *writer)
+{
+    if (writer->upload->packer)
+        packer_set_parent_search(writer->upload->packer, NULL, NULL);
+}
+
 int snapshot_writer_send_ahead(struct snapshot_writer *writer, const struct packer_source *source,
                                const struct progress *progress, struct error *error)
 {

@@ -64,6 +64,8 @@ int snapshot_writer_seal_ahead(struct snapshot_writer *writer, int images, struc
 /* For a snapshot that will be the only copy of its workload: an object store has to show that the
  * bytes which are not sent to it are right. Must come before snapshot_writer_send_ahead(). */
 void snapshot_writer_distrust_store(struct snapshot_writer *writer);
+/* No pack will be one that an object store has seen before. Comes at the same time. */
+void snapshot_writer_share_nothing(struct snapshot_writer *writer);
 
 /*
  * For an object store, begins to send bulk data while it is written, instead of keeping it in the

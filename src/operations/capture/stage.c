@@ -118,6 +118,9 @@ int capture_stage(struct capture *capture, struct error *error)
     snapshot_writer_set_compression(snapshot->writer, request->compression);
     if (!request->leave_running)
         snapshot_writer_distrust_store(snapshot->writer);
+    /* The same packs could be lost again: a registry does not replace a blob that is too short. */
+    if (capture->series->has_lost_bytes)
+        snapshot_writer_share_nothing(snapshot->writer);
     r = start_sending(capture, error);
     if (r == 0)
         r = make_image_directories(snapshot, error);
