@@ -14,11 +14,36 @@ BLKIO = pathlib.Path("/sys/fs/cgroup/blkio")
 DIRTY_BYTES = 128 << 20
 
 
+def own_group() -> pathlib.Path:
+    lines = pathlib.Path("/proc/self/cgroup").read_text().splitlines()
+    return next(BLKIO / line.partition(":blkio:/")[2] for line in lines if ":blkio:/" in line)
+
+
+@contextlib.contextmanager
+def new_group(name: str) -> Iterator[None]:
+    """For this process and its later children."""
+    parent = own_group()
+    group = parent / name
+    group.mkdir()
+    try:
+        (group / "cgroup.procs").write_text(str(os.getpid()))
+        yield
+    finally:
+        while members := (group / "cgroup.procs").read_text().split():
+            for pid in members:
+                with contextlib.suppress(ProcessLookupError):
+                    (parent / "cgroup.procs").write_text(pid)
+        group.rmdir()
+
+
 class SlowDisk:
     """ext4 on a loop device, mounted at `path`. It is slow only within limited(), so that preparing a
-    measurement takes no time. `rate` is in bytes a second, for reads and for writes."""
+    measurement takes no time. `rate` is in bytes a second, for reads and for writes.
 
-    def __init__(self, stack: contextlib.ExitStack, parent: str, size: int, rate: float) -> None:
+    The kernel's writeback can only be limited in the root group, where all snapshots of the machine record the limit.
+    So tests, which run side by side, are `private`: only what they read and write themselves is slow."""
+
+    def __init__(self, stack: contextlib.ExitStack, parent: str, size: int, rate: float, private: bool = False) -> None:
         if not (BLKIO / "blkio.throttle.read_bps_device").exists():
             raise Skip("a slow disk needs the controller blkio, of version 1 of control groups")
         self.rate = int(rate)
@@ -40,7 +65,11 @@ class SlowDisk:
         (backing / "strict_limit").write_text("1")
         run("mount", self.device, self.path)
         stack.callback(run, "umount", "--lazy", self.path)
-        self.check_rate()
+        if private:
+            stack.enter_context(new_group(folder.name))
+        self.groups = {own_group()} if private else {own_group(), BLKIO}
+        if not private:
+            self.check_rate()
 
     def set_rate(self, group: pathlib.Path, rate: int) -> None:
         for direction in ("read", "write"):
@@ -48,10 +77,8 @@ class SlowDisk:
 
     @contextlib.contextmanager
     def limited(self, subtree: str | None = None) -> Iterator[None]:
-        """Writeback belongs to the root group. No group inherits a limit in version 1, so this process's group gets
-        its own, as does each one that is or appears in `subtree`."""
-        lines = pathlib.Path("/proc/self/cgroup").read_text().splitlines()
-        groups = {BLKIO, *(BLKIO / line.partition(":blkio:/")[2] for line in lines)}
+        """No group inherits a limit in version 1, so each one that is or appears in `subtree` gets its own."""
+        groups = set(self.groups)
         ended = threading.Event()
 
         def follow(top: pathlib.Path) -> None:

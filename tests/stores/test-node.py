@@ -26,7 +26,7 @@ def server(minio):
 @pytest.fixture
 def disk(folder):
     with contextlib.ExitStack() as stack:
-        yield SlowDisk(stack, str(folder), 1024 * MIB, 500e3)
+        yield SlowDisk(stack, str(folder), 1024 * MIB, 500e3, private=True)
 
 
 @pytest.fixture

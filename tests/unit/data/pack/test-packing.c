@@ -440,7 +440,7 @@ static void test_a_stream_waits_a_while_for_more_of_a_pack(void **state)
         prepare_sparse_successor(scene, 600 * KIB);
         scene->bytes = distance;
         append_tensor(scene, 1, 3 * MIB);
-        memcpy(scene->data + distance, scene->data + distance + MIB, 2 * MIB);
+        memmove(scene->data + distance, scene->data + distance + MIB, 2 * MIB);
         scene->bytes -= MIB;
         append_tensor(scene, 0, 12 * MIB);
         assert_false(stream_shard(scene, true));
