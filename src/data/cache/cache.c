@@ -104,6 +104,12 @@ void cache_accept_slowness(struct cache *cache)
         cache->accepts_slowness = true;
 }
 
+void cache_spare_disk(struct cache *cache)
+{
+    if (cache)
+        cache->spares_disk = true;
+}
+
 /* Users who can write there could read the memory of workloads, or exchange it: restores check
  * cached shards only with checksums that an attacker can match. */
 static int open_private_directory(int parent, const char *path, int flags)

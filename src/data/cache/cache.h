@@ -57,6 +57,10 @@ void cache_report(struct cache *cache, struct reporter *reporter);
 void cache_add_pack(struct cache *cache, const struct object *pack,
                     const struct transfer_segment *segments, size_t count);
 
+/* For a prefetch beside other work. From now on it fetches only as fast as the disk writes, so that
+ * the others never find much of its data before theirs. `cache` may be NULL. */
+void cache_spare_disk(struct cache *cache);
+
 /* Records that bytes are left out, because they can't wait for the cache. Later ones are still
  * added. */
 void cache_miss_pack(struct cache *cache);

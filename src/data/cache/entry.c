@@ -221,7 +221,8 @@ enum cache_claim cache_entry_claim(struct cache_entry *entry, uint64_t offset, u
         cache_give_up(entry->cache, CACHE_FAILED, EROFS);
     if (!takes_more_bytes(entry))
         return CACHE_REFUSED;
-    if (!lock_missing_range(entry, offset, length))
+    if ((ahead && cache_pace_defers(entry->cache, length)) ||
+        !lock_missing_range(entry, offset, length))
         return CACHE_BUSY;
     /* Another reader may have finished between the two steps. */
     cache_entry_refresh(entry);

@@ -30,7 +30,7 @@ struct cache_entry {
 enum cache_claim {
     CACHE_PRESENT,
     CACHE_CLAIMED, /* the caller fetches the range, and then calls cache_entry_release() */
-    CACHE_BUSY,    /* another reader fetches it; ask again soon */
+    CACHE_BUSY,    /* another reader fetches it, or the disk is spared; ask again soon */
     CACHE_REFUSED, /* it is missing, and the cache would not keep it */
 };
 

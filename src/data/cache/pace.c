@@ -8,6 +8,9 @@
  * So an operation keeps the dirty bytes below the amount at which the kernel begins. From half of
  * that on, it gives them to the disk itself whenever that has little to do. Beyond the amount, the
  * cache takes bytes only at those moments.
+ *
+ * A prefetch that spares the disk leaves nothing out. It gives all bytes to the disk at once, and
+ * claims no more while half of the amount is on its way there.
  */
 #include <fcntl.h>
 #include <stdlib.h>
@@ -136,6 +139,14 @@ bool cache_pace_reserve(struct cache *cache, uint64_t length)
     return true;
 }
 
+bool cache_pace_defers(const struct cache *cache, uint64_t length)
+{
+    const uint64_t reserved = cache->status->reserved;
+
+    return cache->spares_disk && (reserved > 0 || !disk_has_time(cache)) &&
+           sample_dirty_memory()->writing + reserved + length > choose_dirty_limit(cache) / 2;
+}
+
 void cache_pace_unreserve(struct cache *cache, uint64_t length)
 {
     cache->status->reserved -= length;
@@ -147,7 +158,8 @@ void cache_pace_record(struct cache *cache, int fd, uint64_t length)
     if (!cache->directory)
         return;
     cache->status->written += length;
-    if (count_pending_bytes(cache) < choose_dirty_limit(cache) / 2 || !disk_has_time(cache)) {
+    if (!cache->spares_disk &&
+        (count_pending_bytes(cache) < choose_dirty_limit(cache) / 2 || !disk_has_time(cache))) {
         sample_dirty_memory()->dirty += length;
         return;
     }

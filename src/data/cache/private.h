@@ -33,7 +33,7 @@ struct cache {
     char *directory; /* NULL: it is temporary */
     char *name;      /* of the folder */
     uint64_t quota;
-    bool accepts_slowness;
+    bool accepts_slowness, spares_disk;
     struct cache_status *status;
     pthread_mutex_t lock; /* protects the next members */
     pid_t opener;         /* the process that has opened them; 0: none */
@@ -68,6 +68,8 @@ void cache_protect_object(const struct cache *cache, int protection, const struc
 bool cache_pace_allows(struct cache *cache, uint64_t length);
 /* The same for bytes that will come later. They count until cache_pace_unreserve(). */
 bool cache_pace_reserve(struct cache *cache, uint64_t length);
+/* After cache_spare_disk(): whether such bytes have to be claimed later. */
+bool cache_pace_defers(const struct cache *cache, uint64_t length);
 void cache_pace_unreserve(struct cache *cache, uint64_t length);
 /* Call it after bytes were written to the file of an entry. */
 void cache_pace_record(struct cache *cache, int fd, uint64_t length);

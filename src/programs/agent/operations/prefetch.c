@@ -8,6 +8,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "base/proc/maps.h"
+#include "data/cache/cache.h"
 #include "data/snapshot/pin.h"
 #include "data/snapshot/prefetch.h"
 #include "data/snapshot/snapshot.h"
@@ -58,6 +59,7 @@ static int read_snapshot(struct operation *operation, const struct snapshot *sna
      * restore may wait for the bytes that a prefetch gets from an object store. */
     if (into_memory)
         (void)setpriority(PRIO_PROCESS, 0, LOWEST_PRIORITY);
+    cache_spare_disk(snapshot_store_cache(snapshot));
     if (operation->caches_document)
         (void)snapshot_cache_document(snapshot);
     if (r == 0)

@@ -18,6 +18,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/cache/entry.h"
+#include "data/cache/private.h"
 #include "packed.h"
 
 enum { MIB = 1 << 20, READERS = 4 };
@@ -281,6 +282,33 @@ static void a_claim_lasts_while_it_shows_progress(void **state)
     assert_int_equal(restore_scene(scene), 0);
 }
 
+static enum cache_claim await_claim_ahead(struct cache_entry *entry, uint64_t offset)
+{
+    enum cache_claim claim;
+
+    while ((claim = cache_entry_claim(entry, offset, CACHE_BLOCK, true)) == CACHE_BUSY)
+        clock_sleep_msec(1);
+    return claim;
+}
+
+static void a_prefetch_that_spares_the_disk_defers_and_drops_nothing(void **state)
+{
+    static const char block[CACHE_BLOCK];
+    const struct scene *scene = *state;
+    CLEANUP(cache_entry_close) struct cache_entry entry = {.fd = -1};
+
+    cache_accept_slowness(scene->cache);
+    cache_spare_disk(scene->cache);
+    scene->cache->status->dirty_limit = CACHE_BLOCK;
+    assert_int_equal(cache_entry_open(scene->cache, &scene->packed->objects.packs[0], &entry), 0);
+    assert_int_equal(await_claim_ahead(&entry, 0), CACHE_CLAIMED);
+    assert_int_equal(cache_entry_claim(&entry, CACHE_BLOCK, CACHE_BLOCK, true), CACHE_BUSY);
+    cache_entry_release(&entry, 0, block, CACHE_BLOCK, true);
+    assert_int_equal(await_claim_ahead(&entry, 0), CACHE_PRESENT);
+    assert_int_equal(await_claim_ahead(&entry, CACHE_BLOCK), CACHE_CLAIMED);
+    assert_null(cache_problem(scene->cache));
+}
+
 static uint64_t count_cached_bytes(const struct scene *scene, const char *url,
                                    const struct packed *packed)
 {
@@ -528,6 +556,7 @@ int main(void)
         SCENE_TEST(readers_at_once_fetch_each_byte_once),
         SCENE_TEST(a_dead_claimant_blocks_nobody),
         SCENE_TEST(a_claim_lasts_while_it_shows_progress),
+        SCENE_TEST(a_prefetch_that_spares_the_disk_defers_and_drops_nothing),
         SCENE_TEST(the_least_recently_used_is_evicted_in_any_store),
         SCENE_TEST(what_is_used_or_pinned_is_not_evicted),
         SCENE_TEST(a_snapshot_above_the_quota_keeps_its_first_part),
