@@ -76,14 +76,15 @@ class SlowDisk:
             (group / f"blkio.throttle.{direction}_bps_device").write_text(f"{self.number} {rate}")
 
     @contextlib.contextmanager
-    def limited(self, subtree: str | None = None) -> Iterator[None]:
-        """No group inherits a limit in version 1, so each one that is or appears in `subtree` gets its own."""
+    def limited(self, *subtrees: str) -> Iterator[None]:
+        """No group inherits a limit in version 1, so each one that is or appears in `subtrees` gets its own."""
         groups = set(self.groups)
         ended = threading.Event()
 
-        def follow(top: pathlib.Path) -> None:
+        def follow() -> None:
             while not ended.wait(0.2):
-                for group in {pathlib.Path(folder) for folder, _, _ in os.walk(top)} - groups:
+                found = {pathlib.Path(folder) for top in subtrees for folder, _, _ in os.walk(BLKIO / top)}
+                for group in found - groups:
                     with contextlib.suppress(OSError):  # it has gone
                         self.set_rate(group, self.rate)
                         groups.add(group)
@@ -97,8 +98,8 @@ class SlowDisk:
             stack.callback(lift)
             for group in groups:
                 self.set_rate(group, self.rate)
-            if subtree:
-                thread = threading.Thread(target=follow, args=[BLKIO / subtree])
+            if subtrees:
+                thread = threading.Thread(target=follow)
                 thread.start()
                 stack.callback(thread.join)
                 stack.callback(ended.set)
