@@ -19,7 +19,7 @@ from harness import contains, equal, program, wait_until
 from harness.checks import Skip
 from harness.plugin import needs_root
 from harness.processes import read
-from harness.snapshotctl import COMMAND_TIMEOUT, Snapshotctl
+from harness.snapshotctl import COMMAND_TIMEOUT, Snapshotctl, Workload
 
 pytestmark = needs_root
 SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
@@ -68,6 +68,38 @@ def call_after(prefix, product, *arguments):
                           check=False)
     equal(done.returncode, 0, done.stderr)
     return json.loads(done.stdout)
+
+
+def with_umask(mask):
+    return ["sh", "-c", f'umask {mask}; exec "$@"', "sh"]
+
+
+def umask_of(pid):
+    return re.search(r"^Umask:\s+0(\d+)$", read(f"/proc/{pid}/status"), re.M)[1]
+
+
+@pytest.mark.parametrize("masks", [("077", "022", "002"), ("002", "777", "027"), ("777", "077", "777")], ids="-".join)
+def test_any_umask(product, masks):
+    """Those of run, checkpoint and restore. The workload keeps the first, and its user opens the log by name."""
+    script = "exec 3>>/dev/stdout; echo ready; exec sleep 1000"
+    started = call_after(with_umask(masks[0]), product, "run", "--detach", "--name", "w", "--user", "nobody",
+                         "--cwd", "/usr", "--", "sh", "-c", script)
+    Workload("w", started["pid"], started["log"]).wait_ready()
+    equal(umask_of(started["pid"]), masks[0])
+    call_after(with_umask(masks[1]), product, "checkpoint", "w", "--rehearse")
+    copy = call_after(with_umask(masks[2]), product, "restore", "w", "--detach", "--name", "copy",
+                      "--marker", "/dev/shm/new/marker")
+    equal(umask_of(copy["pid"]), masks[0])
+    equal(os.stat(f"/proc/{copy['pid']}/root/dev/shm/new").st_mode & 0o777, 0o755)
+
+
+def test_a_workload_that_a_release_has_started_with_another_umask(product):
+    """The releases gave their own programs the mode that the umask of `run` left."""
+    source = product.run("w", [], SLEEP)
+    source.wait_ready()
+    os.chmod(f"/proc/{source.pid}/root/run/stasis/root", 0o750)
+    product.checkpoint("w")
+    product.restore("w")
 
 
 def notes_of_copy(product, prefix):

@@ -171,6 +171,7 @@ static int close_inherited_fds(int error_fd)
 
 struct command {
     const struct workload_request *request;
+    mode_t mask; /* the umask of our caller */
     const struct supervisor_stdio *stdio;
     int error_fd; /* receives a struct start_failure, or only its number; closed by exec */
 };
@@ -193,6 +194,7 @@ static int execute_command(void *context)
     struct start_failure failure;
     int r = prepare_command(request, command->stdio, &failure.step);
 
+    (void)umask(command->mask);
     if (r == 0) {
         failure.step = START_EXECUTION;
         r = close_inherited_fds(error_fd);
@@ -270,8 +272,8 @@ static pid_t first_child(pid_t parent)
 static int begin_command(const struct supervisor_stdio *stdio, void *context,
                          struct supervisor_begun *ret_begun, struct error *error)
 {
-    const struct workload_request *request = context;
-    struct command command = {.request = request, .stdio = stdio};
+    struct command command = *(const struct command *)context;
+    const struct workload_request *request = command.request;
     CLEANUP(close_fd) int reader = -1;
     int pair[2], r;
     pid_t pid;
@@ -279,6 +281,7 @@ static int begin_command(const struct supervisor_stdio *stdio, void *context,
     if (pipe2(pair, O_CLOEXEC) < 0)
         return error_set(error, "system", errno, "Can't create a pipe");
     reader = pair[0];
+    command.stdio = stdio;
     command.error_fd = pair[1];
     pid = child_start(CHILD_OWN_SESSION, execute_command, &command);
     (void)close(pair[1]);
@@ -403,10 +406,11 @@ static const char *find_tmpdir(const struct workload_request *request)
     return value;
 }
 
-static int start_and_record(const struct workload_request *request, int directory, int lock,
+static int start_and_record(struct command *command, int directory, int lock,
                             struct workload *workload, struct supervisor *supervisor,
                             struct error *error)
 {
+    const struct workload_request *request = command->request;
     CLEANUP(free_ptr) char *log_path = workload_path(request->state, request->name, "log");
     CLEANUP(close_fd) int root_process = -1, gpu_library = -1;
     struct supervisor_begun begun = {.root = -1, .main = -1};
@@ -420,7 +424,7 @@ static int start_and_record(const struct workload_request *request, int director
         .lock = lock,
         .tmpdir = find_tmpdir(request),
         .begin = begin_command,
-        .context = (void *)(uintptr_t)request,
+        .context = command,
     };
     int r = make_log(directory, error);
 
@@ -476,6 +480,7 @@ int workload_start(const struct workload_request *request, struct workload *ret_
         .stdio = text_copy(stdio_name(request->stdio)),
         .private_shm = request->private_shm,
     };
+    struct command command = {.request = request, .mask = umask(SUPERVISOR_UMASK)};
     int r = check_directory(request, error);
     bool is_new;
 
@@ -483,7 +488,8 @@ int workload_start(const struct workload_request *request, struct workload *ret_
         r = workload_claim(request->state, request->name, NULL, &directory, &lock, error);
     is_new = r == 0 && faccessat(directory, "record.json", F_OK, 0) < 0;
     if (r == 0)
-        r = start_and_record(request, directory, lock, &workload, &supervisor, error);
+        r = start_and_record(&command, directory, lock, &workload, &supervisor, error);
+    (void)umask(command.mask);
     if (r < 0) {
         supervisor_done(&supervisor);
         workload_done(&workload);

@@ -28,10 +28,10 @@ struct workload_request {
 };
 
 /*
- * Starts a workload. After success the command runs independently of this process. `ret_supervisor`
- * is for a terminal that stays attached; the caller frees it with supervisor_done(). Errors:
- * "workload-exists", "command-not-found", "command-not-executable", "directory-missing",
- * "namespace-setup" and others.
+ * Starts a workload, with our umask. After success it runs independently of this process.
+ * `ret_supervisor` is for a terminal that stays attached; the caller frees it with
+ * supervisor_done(). Errors: "workload-exists", "command-not-found", "command-not-executable",
+ * "directory-missing", "namespace-setup" and others.
  */
 int workload_start(const struct workload_request *request, struct workload *ret_workload,
                    struct supervisor *ret_supervisor, struct error *error);

@@ -20,9 +20,7 @@ static int create_identity_file(const char *path)
 int supervisor_prepare_identity(struct error *error)
 {
     struct stat st;
-    /* The mode must not depend on the umask of the restore. */
-    int r =
-        mkdir(SUPERVISOR_IDENTITY, 0755) < 0 || chmod(SUPERVISOR_IDENTITY, 0755) < 0 ? -errno : 0;
+    int r = mkdir(SUPERVISOR_IDENTITY, 0755) < 0 ? -errno : 0;
 
     if (r == 0)
         r = create_identity_file(SUPERVISOR_IDENTITY "/" RESTORED_IDENTITY_FILE);

@@ -93,6 +93,10 @@ struct supervisor {
  * /proc/<pid>/mountinfo. */
 #define SUPERVISOR_MOUNTS "mounts"
 
+/* The umask of a process that starts a supervisor. With the umask of its own caller, the modes of
+ * the files above would differ from one restore to the next, and could shut out the workload. */
+#define SUPERVISOR_UMASK 022
+
 /* Creates a tmpfs of the size of the machine's /dev/shm, without attaching it. Returns a descriptor
  * of the mount, or "namespace-setup". */
 int supervisor_make_shm(struct error *error);

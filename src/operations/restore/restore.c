@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* All steps of a restore in order, for every kind of target. */
+#include <sys/stat.h>
+
 #include "base/basic/fault.h"
 #include "base/basic/interrupt.h"
 #include "base/proc/file-limit.h"
 #include "data/cache/cache.h"
 #include "host/state/remap.h"
+#include "host/workload/supervisor.h"
 #include "operations/hooks/copy.h"
 #include "operations/restore/steps.h"
 
@@ -50,6 +53,8 @@ static int check_snapshot(struct restore *restore, struct error *error)
 
     if (r == 0)
         r = restore_open(restore, error);
+    /* Not earlier: programs that fetch the credentials of a store keep the umask of the user. */
+    (void)umask(SUPERVISOR_UMASK);
     if (r == 0)
         r = check_kind_of_snapshot(restore, error);
     if (r == 0)

@@ -13,6 +13,7 @@
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 #include "data/store/store.h"
+#include "host/criu/images/renewed.h"
 #include "host/state/remap.h"
 #include "host/state/shared-memory.h"
 #include "host/workload/start.h"
@@ -177,12 +178,17 @@ static int load_shared_memory(struct tree_restore *restore, struct error *error)
 
 static int prepare_workload(struct tree_restore *restore, struct error *error)
 {
+    /* The supervisors of earlier releases have created these with the umask of their caller. */
+    static const struct criu_file_mode programs[] = {
+        {SUPERVISOR_ROOT_PROCESS, 0755}, {SUPERVISOR_GPU_LIBRARY, 0755}, {0}};
     int r = claim_name(restore, error);
 
     if (r == 0)
         r = open_workload_files(restore, error);
     if (r == 0)
         r = restore_prepare_images(&restore->common, -1, error);
+    if (r == 0)
+        r = criu_images_expect_modes(restore->common.images, programs, error);
     return r < 0 ? r : restore_keep_labels(&restore->common, error);
 }
 

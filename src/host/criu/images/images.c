@@ -104,38 +104,14 @@ static bool fix_timer(Criu__Timer *timer, time_t saved)
     return true;
 }
 
-static int fix_timers(struct image *image, time_t saved, struct buffer *out)
+static bool fix_timer_entry(Criu__FileEntry *entry, void *saved)
 {
-    int fixed = 0, more, r = buffer_append(out, image->data, image->at);
-    const uint8_t *message;
-    size_t length;
-
-    while (r == 0 && (more = image_next(image, &message, &length)) != 0) {
-        Criu__FileEntry *entry = more > 0 ? criu__file_entry__unpack(NULL, length, message) : NULL;
-
-        if (more > 0 && entry && entry->timer && fix_timer(entry->timer, saved)) {
-            r = image_append_file(out, entry);
-            fixed = 1;
-        } else {
-            r = more < 0 ? more : image_append(out, message, length);
-        }
-        image_free_file(&entry);
-    }
-    return r < 0 ? r : fixed;
+    return entry->timer && fix_timer(entry->timer, *(time_t *)saved);
 }
 
 int criu_images_fix_timers(int directory, time_t saved, struct error *error)
 {
-    CLEANUP(image_done) struct image image = IMAGE_INIT;
-    CLEANUP(buffer_done) struct buffer out = BUFFER_INIT(IMAGE_MAXIMUM);
-    int r = open_files_image(directory, &image, error);
-
-    if (r < 0)
-        return r;
-    r = fix_timers(&image, saved, &out);
-    if (r < 0)
-        return error_set(error, "criu-protocol", r, "Can't correct files.img");
-    return r > 0 ? image_replace_files(directory, &out, error) : 0;
+    return image_edit_files(directory, fix_timer_entry, &saved, error);
 }
 
 /* A number that no namespace has in these images, which count from 1. */

@@ -91,7 +91,7 @@ int criu_images_ghost_names(int directory, char ***ret_names, struct error *erro
  * - One that was set to a date would be late by the age of the snapshot. It keeps its date, rounded
  *   up to a second.
  *
- * "criu-protocol", "disk-full", "system".
+ * "criu-images", "disk-full", "system".
  */
 int criu_images_fix_timers(int directory, time_t saved, struct error *error);
 

@@ -321,6 +321,33 @@ int image_replace_files(int directory, const struct buffer *image, struct error 
                  : 0;
 }
 
+int image_edit_files(int directory, bool (*edit)(Criu__FileEntry *entry, void *context),
+                     void *context, struct error *error)
+{
+    CLEANUP(image_done) struct image image = IMAGE_INIT;
+    CLEANUP(buffer_done) struct buffer out = BUFFER_INIT(IMAGE_MAXIMUM);
+    CLEANUP(image_free_file) Criu__FileEntry *entry = NULL;
+    size_t copied = 0;
+    int more = 0, r = image_open(directory, "files.img", MAGIC_FILES, &image, error);
+
+    if (r < 0)
+        return r;
+    for (size_t start = image.at; r == 0 && (more = image_next_file(&image, &entry)) > 0;
+         start = image.at) {
+        if (!edit(entry, context))
+            continue;
+        r = buffer_append(&out, image.data + copied, start - copied);
+        if (r == 0)
+            r = image_append_file(&out, entry);
+        copied = image.at;
+    }
+    if (r == 0 && copied > 0)
+        r = buffer_append(&out, image.data + copied, image.length - copied);
+    if (r < 0 || more < 0)
+        return error_set(error, "criu-images", r < 0 ? r : more, "Can't decode files.img");
+    return copied > 0 ? image_replace_files(directory, &out, error) : 0;
+}
+
 int image_write(int directory, const char *name, enum image_magic magic, const void *message,
                 size_t length)
 {

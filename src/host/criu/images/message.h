@@ -135,6 +135,11 @@ int image_append_file(struct buffer *image, const Criu__FileEntry *file);
 /* Replaces files.img. "disk-full", "system". */
 int image_replace_files(int directory, const struct buffer *image, struct error *error);
 
+/* Passes each entry of files.img to `edit`, which returns whether it has changed the entry, and
+ * replaces the image if one has changed. "criu-images", "disk-full", "system". */
+int image_edit_files(int directory, bool (*edit)(Criu__FileEntry *entry, void *context),
+                     void *context, struct error *error);
+
 /* Writes an image with one message. Returns 0 or a negative errno. */
 int image_write(int directory, const char *name, enum image_magic magic, const void *message,
                 size_t length);

@@ -1,46 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/images/renewed.h"
 
-#include <string.h>
+#include <sys/stat.h>
 
-#include "base/basic/cleanup.h"
 #include "host/criu/images/message.h"
 
-static bool is_renewed(const Criu__RegularFile *file, const char *const *prefixes)
+static bool accept_any_size(Criu__FileEntry *entry, void *context)
 {
-    for (; file && *prefixes; prefixes++) {
-        if (text_starts_with(file->name, *prefixes))
-            return true;
-    }
-    return false;
-}
+    const char *const *prefix = *(const char *const **)context;
 
-/* Few snapshots have such files, and this is faster than decoding all entries. */
-static bool mentions_any(const struct image *image, const char *const *prefixes)
-{
-    for (; *prefixes; prefixes++) {
-        if (memmem(image->data, image->length, *prefixes, strlen(*prefixes)))
-            return true;
-    }
-    return false;
+    while (entry->regular && *prefix && !text_starts_with(entry->regular->name, *prefix))
+        prefix++;
+    if (!entry->regular || !*prefix)
+        return false;
+    entry->regular->has_size = entry->regular->has_mode = false;
+    return true;
 }
 
 int criu_images_accept_renewed(int directory, const char *const *prefixes, struct error *error)
 {
-    CLEANUP(image_done) struct image image = IMAGE_INIT;
-    CLEANUP(buffer_done) struct buffer out = BUFFER_INIT(IMAGE_MAXIMUM);
-    CLEANUP(image_free_file) Criu__FileEntry *entry = NULL;
-    int more = 0, r = image_open(directory, "files.img", MAGIC_FILES, &image, error);
+    return image_edit_files(directory, accept_any_size, &prefixes, error);
+}
 
-    if (r < 0 || !mentions_any(&image, prefixes))
-        return r;
-    r = buffer_append(&out, image.data, image.at);
-    while (r == 0 && (more = image_next_file(&image, &entry)) > 0) {
-        if (is_renewed(entry->regular, prefixes))
-            entry->regular->has_size = entry->regular->has_mode = false;
-        r = image_append_file(&out, entry);
-    }
-    if (r < 0 || more < 0)
-        return error_set(error, "criu-images", r < 0 ? r : more, "Can't decode files.img");
-    return image_replace_files(directory, &out, error);
+static bool expect_file_mode(Criu__FileEntry *entry, void *context)
+{
+    const struct criu_file_mode *known = *(const struct criu_file_mode **)context;
+    Criu__RegularFile *file = entry->regular;
+
+    while (file && known->name && !text_equal(file->name, known->name))
+        known++;
+    if (!file || !known->name || file->mode == (S_IFREG | known->mode))
+        return false;
+    file->mode = S_IFREG | known->mode;
+    return true;
+}
+
+int criu_images_expect_modes(int directory, const struct criu_file_mode *modes, struct error *error)
+{
+    return image_edit_files(directory, expect_file_mode, &modes, error);
 }
