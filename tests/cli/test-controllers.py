@@ -57,6 +57,20 @@ def test_the_check_of_a_file(name, folder):
     contains(entry["msg"], "checkpoint.nothing")
 
 
+@pytest.mark.parametrize("name, text, message", [
+    (AGENT, "checkpoint: {}\nrestore: {}\ncheckpoint: {}\n", "Line 3: the key 'checkpoint' stands twice"),
+    (AGENT, "storage.basePath: /a\nstorage: {basePath: /b}\n", "storage.basePath: the key stands twice"),
+    (OPERATOR, '{"checkpoint": {"enabled": true, "enabled": false}}', "Line 1: the key 'enabled' stands twice"),
+    (OPERATOR, """checkpoint: {cleanupPod: '{"a": 1, "a": 2}'}""", "checkpoint.cleanupPod: a key stands twice"),
+], ids=["section", "dots", "JSON", "JSON in a value"])
+def test_a_key_that_stands_twice(name, text, message, folder):
+    file = folder / "config.yaml"
+    file.write_text(text)
+    done = start(name, "--check-config", "--config", file)
+    equal(done.returncode, 1)
+    contains(json.loads(done.stderr)["msg"], message)
+
+
 def test_options_that_only_the_agent_has(folder):
     file = folder / "config.yaml"
     file.write_text("")

@@ -359,7 +359,7 @@ def test_profiles_as_people_save_them(machine):
         path.write_bytes(text.replace("\n", "\r\n").encode(encoding))
         snapshot = machine.must("checkpoint", "llm", "--leave-running", "--profile", path)
         equal(manifest_of(snapshot)["hooks"]["kept"], {"model": "tiny"})
-    for text in ("", "- ready", "ready: [", "unknown: []", "ready: []\n---\nready: []"):
+    for text in ("", "- ready", "ready: [", "unknown: []", "ready: []\n---\nready: []", "ready: []\nready: []"):
         path.write_text(text)
         code, output = fails(machine, "checkpoint", "llm", "--profile", path, status=USAGE)
         equal(code, "profile-invalid", text)

@@ -169,10 +169,32 @@ static void simplify_numbers(json_t *value)
     }
 }
 
+/* `line` is that in which `text` begins. */
+static int refuse_json_text(const struct yaml_reader *reader, size_t line, const char *text,
+                            json_error_t *problem)
+{
+    char *quote = strstr(problem->text, " near '");
+
+    line += problem->line > 0 ? (size_t)problem->line - 1 : 0;
+    if (json_error_code(problem) == json_error_duplicate_key) {
+        /* The position is behind the key. Each quote inside the key follows a backslash. */
+        const char *end = text + problem->position - 1, *key = end;
+
+        while (key - 1 > text && (key[-1] != '"' || key[-2] == '\\'))
+            key--;
+        return yaml_reader_refuse_key(reader, line, key, (size_t)(end - key));
+    }
+    /* The rest of the message quotes the file, which may contain credentials. */
+    if (quote)
+        *quote = 0;
+    return yaml_reader_refuse(reader, line, problem->text);
+}
+
 static int read_json_value(struct json_pass *pass, char *rewritten)
 {
     struct yaml_reader *reader = pass->reader;
-    const size_t flags = JSON_DECODE_ANY | (yaml_reader_has_manifest(reader) ? JSON_ALLOW_NUL : 0);
+    const size_t flags = JSON_DECODE_ANY | (yaml_reader_has_manifest(reader) ? JSON_ALLOW_NUL : 0) |
+                         (reader->strict ? JSON_REJECT_DUPLICATES : 0);
     const size_t line = pass->line;
     json_auto_t *value = NULL;
     json_error_t problem;
@@ -183,15 +205,8 @@ static int read_json_value(struct json_pass *pass, char *rewritten)
     if (r < 0)
         return r;
     value = json_loadb(rewritten, (size_t)(pass->out - rewritten), flags, &problem);
-    if (!value) {
-        /* The rest of the message quotes the file, which may contain credentials. */
-        char *quote = strstr(problem.text, " near '");
-
-        if (quote)
-            *quote = 0;
-        return yaml_reader_refuse(reader, line + (problem.line > 0 ? (size_t)problem.line - 1 : 0),
-                                  problem.text);
-    }
+    if (!value)
+        return refuse_json_text(reader, line, rewritten, &problem);
     if (json_is_null(value))
         return 0;
     if (!json_is_object(value))

@@ -253,8 +253,9 @@ static int set_setting(const struct setting_table *table, void *settings,
     return r < 0 ? refuse_value(table, key, value, error) : 0;
 }
 
+/* `seen` collects the paths of the keys, because a name with dots can repeat one of a section. */
 static int read_section(const struct setting_table *table, void *settings, const char *prefix,
-                        const json_t *section, struct error *error)
+                        const json_t *section, json_t *seen, struct error *error)
 {
     const char *name;
     json_t *value;
@@ -266,10 +267,12 @@ static int read_section(const struct setting_table *table, void *settings, const
         const struct setting_key *key = find_key(table, path);
         int r;
 
-        if (key)
+        if (key && json_object_get(seen, path))
+            r = setting_refuse(table, path, "the key stands twice; remove one", error);
+        else if (key)
             r = set_setting(table, settings, key, value, error);
         else if (is_section(table, path) && (json_is_object(value) || json_is_null(value)))
-            r = json_is_null(value) ? 0 : read_section(table, settings, path, value, error);
+            r = json_is_null(value) ? 0 : read_section(table, settings, path, value, seen, error);
         else
             r = setting_refuse(table, path,
                                is_section(table, path) ? "it is a section and can't have a value"
@@ -277,6 +280,7 @@ static int read_section(const struct setting_table *table, void *settings, const
                                error);
         if (r < 0)
             return r;
+        (void)json_object_set(seen, path, json_true());
     }
     return 0;
 }
@@ -285,7 +289,7 @@ int settings_file_read(const char *path, const struct setting_table *table, void
                        json_t **ret_tree, struct error *error)
 {
     CLEANUP(free_ptr) char *text = NULL;
-    json_auto_t *documents = NULL;
+    json_auto_t *documents = NULL, *seen = json_object();
     json_t *tree;
     size_t length;
     int r = file_read(AT_FDCWD, path, FILE_MAXIMUM, &text, &length);
@@ -295,14 +299,14 @@ int settings_file_read(const char *path, const struct setting_table *table, void
                          FILE_MAXIMUM >> 20);
     if (r < 0)
         return error_set(error, table->code, r, "Could not read '%s'", path);
-    r = yaml_parse_manifest(text, length, YAML_SETTINGS, &documents, error);
+    r = yaml_parse_strict(text, length, YAML_SETTINGS, &documents, error);
     tree = json_array_get(documents, 0); /* an empty file changes nothing */
     if (r == 0 && json_array_size(documents) > 1)
         r = error_set(error, "yaml-syntax", EINVAL, "there is a second document with settings");
     if (r == 0 && tree && !json_is_object(tree))
         r = error_set(error, table->code, EINVAL, "it contains no keys");
     if (r == 0 && json_is_object(tree))
-        r = read_section(table, settings, "", tree, error);
+        r = read_section(table, settings, "", tree, seen, error);
     if (r == 0 && ret_tree)
         *ret_tree = json_incref(tree);
     return error_wrap(error, r, "'%s'", path);

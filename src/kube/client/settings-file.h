@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a YAML configuration file into a struct. A table defines the keys. Unknown keys are errors,
- * so that typing mistakes are found. */
+/* Reads a YAML configuration file into a struct. A table defines the keys. Unknown and repeated
+ * keys are errors, so that typing mistakes are found. */
 #pragma once
 
 #include <jansson.h>

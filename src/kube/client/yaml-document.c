@@ -199,8 +199,9 @@ static char *key_name(const struct document *document, const yaml_event_t *event
     return yaml_key(key);
 }
 
-/* Reads one key and its value. Returns 1 at the end of the mapping. */
-static int read_pair(struct document *document, json_t *object)
+/* Reads one key and its value. Returns 1 at the end of the mapping. `written` collects its keys
+ * without those of merge keys; it is NULL if they may be repeated. */
+static int read_pair(struct document *document, json_t *object, json_t *written)
 {
     CLEANUP(yaml_event_delete) yaml_event_t event = {0};
     CLEANUP(free_ptr) char *name = NULL;
@@ -217,6 +218,12 @@ static int read_pair(struct document *document, json_t *object)
         return refuse_event(document, &event,
                             json_is_string(key) ? "a key contains a zero byte"
                                                 : "a key is not a string; is the file a template?");
+    if (written && !is_merge_key(&event)) {
+        if (json_object_get(written, name))
+            return yaml_reader_refuse_key(document->reader, event.start_mark.line, name,
+                                          strlen(name));
+        (void)json_object_set(written, name, json_true());
+    }
     r = read_next(document, YAML_NO_EVENT, &value);
     if (r != 0)
         return r;
@@ -233,12 +240,13 @@ static int read_collection(struct document *document, const yaml_event_t *event,
 {
     bool mapping = event->type == YAML_MAPPING_START_EVENT;
     json_auto_t *value = mapping ? json_object() : json_array();
+    json_auto_t *written = mapping && document->reader->strict ? json_object() : NULL;
     int r = yaml_reader_count(document->reader, event->start_mark.line, 0, ++document->depth);
 
     if (r == 0 && !mapping)
         r = read_sequence(document, value);
     while (r == 0 && mapping)
-        r = read_pair(document, value);
+        r = read_pair(document, value, written);
     document->depth--;
     if (r < 0)
         return r;

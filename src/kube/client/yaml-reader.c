@@ -18,6 +18,16 @@ int yaml_reader_refuse(const struct yaml_reader *reader, size_t line, const char
     return -EINVAL;
 }
 
+int yaml_reader_refuse_key(const struct yaml_reader *reader, size_t line, const char *key,
+                           size_t length)
+{
+    CLEANUP(free_ptr) char *name = printable_copy(key, length, 100);
+    CLEANUP(free_ptr)
+    char *what = text_format("the key '%s' stands twice; join the two, or remove one", name);
+
+    return yaml_reader_refuse(reader, line, what);
+}
+
 bool yaml_reader_has_manifest(const struct yaml_reader *reader)
 {
     return reader->dialect == YAML_LIKE_KUBECTL || reader->dialect == YAML_LIKE_KUSTOMIZE;

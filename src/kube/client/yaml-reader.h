@@ -12,6 +12,7 @@
 /* The state of one file. */
 struct yaml_reader {
     enum yaml_dialect dialect;
+    bool strict;       /* see yaml_parse_strict() */
     bool replaced;     /* U+FFFD stands for bytes that were not UTF-8 */
     size_t line;       /* the number of lines before the text that is being parsed */
     size_t values;     /* counted so far */
@@ -22,6 +23,10 @@ struct yaml_reader {
 /* Sets "yaml-syntax" and returns -EINVAL. `line` counts from 0, in the text that is being
  * parsed. */
 int yaml_reader_refuse(const struct yaml_reader *reader, size_t line, const char *what);
+
+/* The same for a key that its mapping has already. */
+int yaml_reader_refuse_key(const struct yaml_reader *reader, size_t line, const char *key,
+                           size_t length);
 
 /* Counts values that are inside `depth` collections. -E2BIG and "yaml-syntax": a limit is
  * exceeded. */

@@ -136,11 +136,9 @@ static int read_json_or_yaml(struct yaml_reader *reader, const char *text, size_
     return r;
 }
 
-int yaml_parse_manifest(const char *data, size_t size, enum yaml_dialect dialect, json_t **ret,
-                        struct error *error)
+static int read_documents(struct yaml_reader reader, const char *data, size_t size, json_t **ret)
 {
-    json_auto_t *documents = json_array();
-    struct yaml_reader reader = {.dialect = dialect, .documents = documents, .error = error};
+    json_auto_t *documents = reader.documents = json_array();
     size_t length;
     CLEANUP(free_ptr) char *text = text_decode(data, size, &length, &reader.replaced);
     int r;
@@ -153,4 +151,18 @@ int yaml_parse_manifest(const char *data, size_t size, enum yaml_dialect dialect
     if (r == 0)
         *ret = STEAL_PTR(documents);
     return r;
+}
+
+int yaml_parse_manifest(const char *data, size_t size, enum yaml_dialect dialect, json_t **ret,
+                        struct error *error)
+{
+    return read_documents((struct yaml_reader){.dialect = dialect, .error = error}, data, size,
+                          ret);
+}
+
+int yaml_parse_strict(const char *data, size_t size, enum yaml_dialect dialect, json_t **ret,
+                      struct error *error)
+{
+    return read_documents((struct yaml_reader){.dialect = dialect, .strict = true, .error = error},
+                          data, size, ret);
 }

@@ -29,6 +29,11 @@ enum yaml_dialect {
 int yaml_parse_manifest(const char *data, size_t size, enum yaml_dialect dialect, json_t **ret,
                         struct error *error);
 
+/* The same for files that people write for Stasis, where a key that stands twice in a mapping is a
+ * mistake, and an error. A key may still replace one that a merge key has brought. */
+int yaml_parse_strict(const char *data, size_t size, enum yaml_dialect dialect, json_t **ret,
+                      struct error *error);
+
 /* Returns the line "---" that follows the document at `start`, or `end`. Such a line begins a
  * document wherever it is, also in a string. The text is UTF-8, and has a zero byte at `end`. */
 const char *yaml_document_end(const char *start, const char *end);

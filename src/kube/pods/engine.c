@@ -32,7 +32,7 @@ static int parse_profile(const char *text, json_t **ret_profile, struct error *e
     CLEANUP(error_done) struct error problem = ERROR_INIT;
     json_auto_t *documents = NULL;
 
-    if (yaml_parse_manifest(text, strlen(text), YAML_PROFILE, &documents, &problem) < 0)
+    if (yaml_parse_strict(text, strlen(text), YAML_PROFILE, &documents, &problem) < 0)
         return error_set(error, "profile-invalid", EINVAL, "%s", problem.message);
     if (json_array_size(documents) != 1)
         return error_set(error, "profile-invalid", EINVAL, "it must be one object");

@@ -81,11 +81,17 @@ static int check_object_store(const struct operator_settings *settings, struct e
     return 0;
 }
 
-static bool is_object_or_unset(const char *text)
+/* `text` may be NULL. */
+static int check_json_setting(const char *key, const char *text, struct error *error)
 {
-    json_auto_t *tree = text ? json_loads(text, 0, NULL) : json_object();
+    json_error_t problem;
+    json_auto_t *tree = json_loads(text ? text : "{}", JSON_REJECT_DUPLICATES, &problem);
 
-    return json_is_object(tree);
+    if (!tree && json_error_code(&problem) == json_error_duplicate_key)
+        return setting_refuse(&table, key, "a key stands twice in its JSON", error);
+    return json_is_object(tree)
+               ? 0
+               : setting_refuse(&table, key, "it must be an object in JSON", error);
 }
 
 static int check_operator_settings(const struct operator_settings *settings, struct error *error)
@@ -93,12 +99,9 @@ static int check_operator_settings(const struct operator_settings *settings, str
     if (!settings->webhook_name != !settings->webhook_host ||
         !settings->webhook_name != !settings->webhook_image)
         return setting_refuse(&table, "auto.webhook", "it needs name, host and agentImage", error);
-    if (!is_object_or_unset(settings->cleanup_pod))
-        return setting_refuse(&table, "checkpoint.cleanupPod", "it must be an object in JSON",
-                              error);
-    if (!is_object_or_unset(settings->cleanup_container))
-        return setting_refuse(&table, "checkpoint.cleanupContainer", "it must be an object in JSON",
-                              error);
+    if (check_json_setting("checkpoint.cleanupPod", settings->cleanup_pod, error) < 0 ||
+        check_json_setting("checkpoint.cleanupContainer", settings->cleanup_container, error) < 0)
+        return -EINVAL;
     if (settings->storage_type != STORAGE_PVC)
         return check_object_store(settings, error);
     if (settings->create_claim && (!settings->claim || !settings->claim_size))

@@ -30,7 +30,7 @@ int profile_file_read(const char *path, json_t **ret_profile, struct error *erro
                          path, PROFILE_MAXIMUM >> 20);
     if (r < 0)
         return error_set(error, "profile-invalid", r, "Can't read the profile %s", path);
-    if (yaml_parse_manifest(text, length, YAML_PROFILE, &documents, &problem) < 0)
+    if (yaml_parse_strict(text, length, YAML_PROFILE, &documents, &problem) < 0)
         return error_set(error, "profile-invalid", EINVAL, "%s: %s", path, problem.message);
     if (json_array_size(documents) != 1 || !json_is_object(json_array_get(documents, 0)))
         return error_set(error, "profile-invalid", EINVAL,

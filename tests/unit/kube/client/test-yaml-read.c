@@ -181,6 +181,37 @@ static void test_dialects(void **state)
               "[{'a': ['1.10', 'true', null, '\\ud83d\\ude00']}]");
 }
 
+static void test_keys_that_stand_twice(void **state)
+{
+    static const char *const refused[][2] = {
+        {"a: {b: 1}\nc: 2\na: {d: 3}", "Line 3: the key 'a' stands twice"},
+        {"a:\n- {b: 1, 'b': 1}", "Line 2: the key 'b' stands twice"},
+        {"x: &x {a: 1}\ny: {a: 2, <<: *x, a: 3}", "Line 2: the key 'a' stands twice"},
+        {"{\"a\": {\"b\": 1,\n\"b\": 2}}", "Line 2: the key 'b' stands twice"},
+        {"{\"a\": 1, \"\\u0061\": 2}", "stands twice"},
+        {"{\"\": 1, \"\": 2}", "the key '' stands twice"},
+        {"{\"a \\\"long\\\" name of a key\": 1, \"a \\\"long\\\" name of a key\": 2}",
+         "the key 'a \\\"long\\\" name of a key' stands twice"}};
+    static const char merged[] = "[&x {a: 1, b: 1}, &y {b: 2, c: 2}, {<<: *x, <<: *y, a: 3}]";
+    json_auto_t *strict = NULL, *lenient = NULL;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        CLEANUP(error_done) struct error error = ERROR_INIT;
+        const char *text = refused[i][0];
+        json_auto_t *documents = NULL;
+
+        assert_true(yaml_parse_strict(text, strlen(text), YAML_SETTINGS, &documents, &error) < 0);
+        if (!strstr(error.message, refused[i][1]))
+            fail_msg("%s: %s", text, error.message);
+        assert_int_equal(yaml_parse_manifest(text, strlen(text), YAML_SETTINGS, &documents, NULL),
+                         0);
+    }
+    assert_int_equal(yaml_parse_strict(merged, strlen(merged), YAML_PROFILE, &strict, NULL), 0);
+    assert_int_equal(yaml_parse_manifest(merged, strlen(merged), YAML_PROFILE, &lenient, NULL), 0);
+    assert_true(json_equal(strict, lenient));
+}
+
 /* Returns `start`, `count` times `open`, "1", and `count` times `close`. */
 static char *repeat_around(const char *start, const char *open, const char *close, size_t count)
 {
@@ -240,11 +271,17 @@ static void test_size(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_scalars),   cmocka_unit_test(test_tags),
-        cmocka_unit_test(test_keys),      cmocka_unit_test(test_aliases),
-        cmocka_unit_test(test_documents), cmocka_unit_test(test_json),
-        cmocka_unit_test(test_encodings), cmocka_unit_test(test_dialects),
-        cmocka_unit_test(test_depth),     cmocka_unit_test(test_size),
+        cmocka_unit_test(test_scalars),
+        cmocka_unit_test(test_tags),
+        cmocka_unit_test(test_keys),
+        cmocka_unit_test(test_aliases),
+        cmocka_unit_test(test_documents),
+        cmocka_unit_test(test_json),
+        cmocka_unit_test(test_encodings),
+        cmocka_unit_test(test_dialects),
+        cmocka_unit_test(test_depth),
+        cmocka_unit_test(test_size),
+        cmocka_unit_test(test_keys_that_stand_twice),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

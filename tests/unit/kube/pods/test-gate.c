@@ -172,7 +172,9 @@ static void test_label_is_refused(void **state)
         {"", "'env':[{'name':'LD_AUDIT','value':'own.so'}]", "pod-shape"},
         {"", "'volumeMounts':[{'name':'a','mountPath':'/snapshot-control/a'}]", "pod-shape"},
         {"'annotations':{'" ANNOTATION_ENGINE "':'steam'}", "", "engine-unknown"},
-        {"'annotations':{'" ANNOTATION_PROFILE "':'a: ['}", "", "profile-invalid"}};
+        {"'annotations':{'" ANNOTATION_PROFILE "':'a: ['}", "", "profile-invalid"},
+        {"'annotations':{'" ANNOTATION_PROFILE "':'{ready: [], ready: []}'}", "",
+         "profile-invalid"}};
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

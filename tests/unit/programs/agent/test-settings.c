@@ -57,7 +57,7 @@ static void test_files_as_people_save_them(void **state)
     static const char *const texts[] = {
         "\xef\xbb\xbf# r\xe9glages\r\nagent: {nodeName: '010'}\r\n"
         "checkpoint: {criu: {ghostLimit: 1e+09}}\r\n---\r\n",
-        "---\nagent: {nodeName: old, nodeName: 010}\n"
+        "---\nagent: {<<: {nodeName: old}, nodeName: 010}\n"
         "checkpoint: {<<: &c {criu: {ghostLimit: 1_000_000_000}}, <<: *c}\n",
         "{\n\t\"agent\": {\"nodeName\": \"\\u003010\"},\n"
         "\t\"checkpoint\": {\"criu\": {\"ghostLimit\": 1000000000}}\n}"};
