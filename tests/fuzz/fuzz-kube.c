@@ -7,10 +7,10 @@
 
 #include "base/basic/text.h"
 #include "base/http/lines.h"
+#include "base/yaml/yaml-tree.h"
+#include "base/yaml/yaml-write.h"
 #include "fuzz.h"
 #include "kube/client/config.h"
-#include "kube/client/yaml-tree.h"
-#include "kube/client/yaml-write.h"
 #include "kube/controller/watch-event.h"
 
 enum { LINE_MAXIMUM = 4096 };

@@ -18,10 +18,10 @@
 #include "base/basic/text.h"
 #include "base/http/base64.h"
 #include "base/http/printable.h"
+#include "base/yaml/yaml-scalar.h"
 #include "kube/client/config-token.h"
 #include "kube/client/config.h"
 #include "kube/client/object.h"
-#include "kube/client/yaml-scalar.h"
 
 #define API_VERSION "client.authentication.k8s.io/v1"
 

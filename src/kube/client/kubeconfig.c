@@ -13,12 +13,12 @@
 #include "base/basic/text.h"
 #include "base/http/base64.h"
 #include "base/http/printable.h"
+#include "base/yaml/yaml-scalar.h"
+#include "base/yaml/yaml-tree.h"
 #include "kube/client/config-token.h"
 #include "kube/client/config.h"
 #include "kube/client/credential-plugin.h"
 #include "kube/client/object.h"
-#include "kube/client/yaml-scalar.h"
-#include "kube/client/yaml-tree.h"
 
 DEFINE_CLEANUP(free_config, struct kube_config *, kube_config_free)
 

@@ -10,8 +10,8 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-scalar.h"
-#include "kube/client/yaml-tree.h"
+#include "base/yaml/yaml-scalar.h"
+#include "base/yaml/yaml-tree.h"
 
 enum {
     FILE_MAXIMUM = 1 << 20,

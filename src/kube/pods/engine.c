@@ -8,8 +8,8 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
+#include "base/yaml/yaml-tree.h"
 #include "kube/client/object.h"
-#include "kube/client/yaml-tree.h"
 #include "kube/pods/template.h"
 
 /* Templates of Helm often leave an annotation empty. */

@@ -10,9 +10,9 @@
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
+#include "base/yaml/yaml-scalar.h"
+#include "base/yaml/yaml-tree.h"
 #include "kube/client/object.h"
-#include "kube/client/yaml-scalar.h"
-#include "kube/client/yaml-tree.h"
 
 enum { MANIFEST_MAXIMUM_MIB = 64 };
 

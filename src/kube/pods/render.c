@@ -8,9 +8,9 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text-decode.h"
 #include "base/basic/text.h"
+#include "base/yaml/yaml-tree.h"
+#include "base/yaml/yaml-write.h"
 #include "kube/client/object.h"
-#include "kube/client/yaml-tree.h"
-#include "kube/client/yaml-write.h"
 #include "kube/pods/pod-manifest.h"
 
 /* The parser's limits count for one piece, so these are for all together. A piece that can't be

@@ -7,7 +7,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-tree.h"
+#include "base/yaml/yaml-tree.h"
 
 enum { PROFILE_MAXIMUM = 1 << 20 };
 

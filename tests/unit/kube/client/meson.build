@@ -2,9 +2,5 @@ test('kube-pieces', executable('test-kube-pieces', 'test-kube-pieces.c',
   dependencies: [basic, kube, cmocka]), suite: 'unit')
 test('kube cache', executable('test-kube-cache', 'test-cache.c', dependencies: [kube, cmocka]),
   suite: 'unit')
-test('kube yaml', executable('test-kube-yaml', 'test-yaml.c', dependencies: [kube, cmocka]),
-  suite: 'unit')
-test('kube yaml read', executable('test-kube-yaml-read', 'test-yaml-read.c',
-  dependencies: [kube, cmocka]), suite: 'unit')
 test('kube credentials', executable('test-kube-credentials', 'test-credentials.c',
   dependencies: [kube, cmocka]), suite: 'unit')

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of kube/client/yaml-tree.h: one parses YAML, and one JSON. Both take UTF-8. */
+/* The parts of base/yaml/yaml-tree.h: one parses YAML, and one JSON. Both take UTF-8. */
 #pragma once
 
 #include <jansson.h>
@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 #include "base/basic/error.h"
-#include "kube/client/yaml-tree.h"
+#include "base/yaml/yaml-tree.h"
 
 /* The state of one file. */
 struct yaml_reader {

@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "kube/client/yaml-tree.h"
+#include "base/yaml/yaml-tree.h"
 
 /* The value of a scalar without quotes or a tag: a boolean, a number, null or a string. NULL: the
  * text is not valid UTF-8. */

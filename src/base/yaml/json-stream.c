@@ -8,8 +8,8 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text-decode.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-reader.h"
-#include "kube/client/yaml-scalar.h"
+#include "base/yaml/yaml-reader.h"
+#include "base/yaml/yaml-scalar.h"
 
 #define BLANKS " \t\r\n"
 

@@ -6,8 +6,8 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-reader.h"
-#include "kube/client/yaml-scalar.h"
+#include "base/yaml/yaml-reader.h"
+#include "base/yaml/yaml-scalar.h"
 
 /* kubectl accepts two things that libyaml refuses: \' in double quotes, and a scalar that ends with
  * a colon in a flow collection, as in "[c:]". Only the parser knows the context. So a noncharacter

@@ -11,8 +11,8 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-tree.h"
-#include "kube/client/yaml-write.h"
+#include "base/yaml/yaml-tree.h"
+#include "base/yaml/yaml-write.h"
 
 static char *written_text(const json_t *tree)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "kube/client/yaml-reader.h"
+#include "base/yaml/yaml-reader.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "kube/client/yaml-scalar.h"
+#include "base/yaml/yaml-scalar.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "kube/client/yaml-write.h"
+#include "base/yaml/yaml-write.h"
 
 #include <stdint.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include <yaml.h>
 
 #include "base/basic/cleanup.h"
-#include "kube/client/yaml-scalar.h"
+#include "base/yaml/yaml-scalar.h"
 
 /* Deeper collections are written on one line. Their indentation would multiply the size. */
 enum { INDENT = 2, BLOCK_DEPTH_MAXIMUM = 32 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "kube/client/yaml-tree.h"
+#include "base/yaml/yaml-tree.h"
 
 #include <errno.h>
 #include <stdbool.h>
@@ -8,7 +8,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text-decode.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-reader.h"
+#include "base/yaml/yaml-reader.h"
 
 static const char *line_after(const char *line, const char *end)
 {

@@ -11,7 +11,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
-#include "kube/client/yaml-tree.h"
+#include "base/yaml/yaml-tree.h"
 
 #define MARK "\xef\xbb\xbf"
 
