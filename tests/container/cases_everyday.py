@@ -6,7 +6,7 @@ import pathlib
 import bed
 from cases_shapes import COUNTER, start, there_and_back, usual
 
-from harness import contains, read
+from harness import contains, equal, read
 
 SLEEP = ["sleep", "1000000"]
 FILE_CAPABILITIES = ["CAP_DAC_OVERRIDE", "CAP_FOWNER"]
@@ -188,7 +188,26 @@ def test_deleted_name_in_a_restored_tmpfs(case):
     copy.expect_count(5)
 
 
+def test_own_random_numbers(case):
+    text = """
+import random, ssl
+ssl.RAND_bytes(16)
+seeded = random.Random(1)
+def check():
+    with open('/tmp/drawn', 'w') as file:
+        print(ssl.RAND_bytes(16).hex(), random.getrandbits(128), seeded.getrandbits(128), file=file)"""
+    source, _ = start(case, usual(case), "python", python(text), user="1000:1000")
+    case.checkpoint_and_end(source)
+    drawn = []
+    for _ in range(2):
+        copy = case.restore_counting(case.target(usual(case), "python", SLEEP, user="1000:1000"))
+        copy.expect_count(1)
+        drawn.append(read(f"/proc/{copy.pid}/root/tmp/drawn").split())
+    equal([one == other for one, other in zip(*drawn)], [False, False, True], "OpenSSL, random, and an own seed")
+
+
 def cases():
+    yield "everyday: copies draw their own numbers", test_own_random_numbers
     for name, text in KEPT.items():
         yield f"everyday: {name}", test_kept, text
     for name, text in KEPT_BY_ROOT.items():

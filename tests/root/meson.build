@@ -35,6 +35,7 @@ suites += {
   'root/prefetch': {},
   'root/preflight': {'also': 'sanitized'},
   'root/random-memory': {},
+  'root/randomness': {},
   'root/rehearsal': {'also': 'core'},
   'root/released': {},
   'root/releases': {},

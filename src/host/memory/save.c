@@ -11,12 +11,14 @@
 #include "data/bulk/sink.h"
 #include "data/copy/engine.h"
 #include "data/copy/helper.h"
+#include "host/memory/generator-search.h"
 
 enum { PIECE = 1 << 20 };
 
 struct memory_save {
     const struct memory_selection *selection;
     struct bulk_sink *sink;
+    struct generator_search *search;
     uint64_t *sizes;
     struct helper *helper;
 };
@@ -59,12 +61,17 @@ int memory_range_read(const struct memory_range *range, uint64_t offset, void *d
 static int read_memory(void *context, struct copy_request *request)
 {
     const struct memory_save *save = context;
-    int r = memory_range_read(&save->selection->ranges[request->object], request->offset,
-                              request->buffer, request->length, &request->error);
+    const struct memory_range *range = &save->selection->ranges[request->object];
+    int r = memory_range_read(range, request->offset, request->buffer, request->length,
+                              &request->error);
 
-    if (r == 0)
-        request->moved = request->length;
-    return r;
+    if (r < 0)
+        return r;
+    if (save->search)
+        generator_search_piece(save->search, range, request->offset, request->buffer,
+                               request->length);
+    request->moved = request->length;
+    return 0;
 }
 
 static char *name_memory(void *context, const struct copy_request *request)
@@ -104,12 +111,14 @@ static int run_memory_save(void *context, const struct progress *progress, struc
 }
 
 int memory_save_start(const struct memory_selection *selection, struct bulk_writer *bulk,
-                      struct memory_save **ret_save, struct error *error)
+                      struct generator_search *search, struct memory_save **ret_save,
+                      struct error *error)
 {
     CLEANUP(free_memory_save) struct memory_save *save = allocate(sizeof *save);
     int r;
 
     save->selection = selection;
+    save->search = search;
     save->sizes = calloc(selection->count + 1, sizeof *save->sizes);
     if (!save->sizes)
         return error_set(error, "out-of-memory", ENOMEM, "Too many pieces of memory");

@@ -11,6 +11,8 @@
 #include "data/copy/progress.h"
 #include "host/memory/select.h"
 
+struct generator_search;
+
 /* Reads `size` bytes from `offset` in a selected range. Error: "process-unreadable". */
 int memory_range_read(const struct memory_range *range, uint64_t offset, void *data, size_t size,
                       struct error *error);
@@ -18,9 +20,11 @@ int memory_range_read(const struct memory_range *range, uint64_t offset, void *d
 struct memory_save;
 
 /* Starts the copy and returns at once. `selection`, which must not be empty, and `bulk` must
- * outlive it. The caller frees the result with memory_save_free(). */
+ * outlive it. `search` sees all that is copied, and may be NULL. The caller frees the result with
+ * memory_save_free(). */
 int memory_save_start(const struct memory_selection *selection, struct bulk_writer *bulk,
-                      struct memory_save **ret_save, struct error *error);
+                      struct generator_search *search, struct memory_save **ret_save,
+                      struct error *error);
 
 /* Waits until all is copied and adds it to the index of the bulk data. Errors:
  * "process-unreadable", "snapshot-write", "disk-full", "interrupted". */

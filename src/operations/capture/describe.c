@@ -12,6 +12,7 @@
 #include "base/basic/text.h"
 #include "base/proc/processor.h"
 #include "data/model/record.h"
+#include "host/memory/reseed.h"
 #include "operations/capture/container.h"
 #include "operations/capture/steps.h"
 #include "operations/hooks/record.h"
@@ -180,6 +181,9 @@ json_t *capture_describe(const struct capture *capture)
     set_unless_empty(manifest, "remaps", capture->extra_state.remaps);
     set_unless_empty(manifest, MODEL_RECORD_MEMBER, capture->models.records);
     (void)json_object_update(manifest, capture->extra_state.members);
+    (void)json_object_set_new(
+        manifest, RESEED_MEMBER,
+        generator_search_describe(capture->memory.generators, capture->request->reporter));
     if (capture->source.container)
         (void)json_object_set_new(manifest, "container", capture_container_describe(capture));
     if (capture->group.record)

@@ -164,6 +164,8 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
     if (r == 0)
         r = fix_wiped_memory(capture, error);
     if (r == 0)
+        r = generator_search_finish(capture->memory.generators, capture->snapshot.images, error);
+    if (r == 0)
         r = criu_images_fix_terminals(capture->snapshot.images, error);
     if (r < 0)
         return r;

@@ -46,6 +46,7 @@ void capture_memory_report_criu(void *context)
 
 static int select_memory(struct capture *capture, struct error *error)
 {
+    struct capture_memory *memory = &capture->memory;
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
     CLEANUP(free_ptr) struct memory_process *processes = NULL;
     size_t count = 0;
@@ -62,7 +63,10 @@ static int select_memory(struct capture *capture, struct error *error)
             processes[count++] = (struct memory_process){
                 .pid = process->pid, .inner = capture_source_inner_pid(&capture->source, process)};
     }
-    return memory_select(processes, count, &capture->memory.selection, error);
+    r = is_worthwhile(capture) ? memory_select(processes, count, &memory->selection, error) : 0;
+    return r < 0 ? r
+                 : generator_search_start(processes, count, &memory->selection, &memory->generators,
+                                          error);
 }
 
 static int start_memory_save(struct capture *capture, struct error *error)
@@ -77,12 +81,14 @@ static int start_memory_save(struct capture *capture, struct error *error)
     if (r < 0)
         return r;
     r = snapshot_writer_begin_bulk(capture->snapshot.writer, &bulk, error);
-    return r < 0 ? r : memory_save_start(&memory->selection, bulk, &memory->save, error);
+    return r < 0 ? r
+                 : memory_save_start(&memory->selection, bulk, memory->generators, &memory->save,
+                                     error);
 }
 
 int capture_memory_start(struct capture *capture, struct error *error)
 {
-    int r = is_worthwhile(capture) ? start_memory_save(capture, error) : 0;
+    int r = start_memory_save(capture, error);
 
     return r < 0 ? r : fault_point("capture-memory", error);
 }
@@ -107,6 +113,7 @@ int capture_memory_finish(struct capture *capture, struct error *error)
 void capture_memory_done(struct capture_memory *memory)
 {
     memory_save_free(memory->save);
+    generator_search_free(STEAL_PTR(memory->generators));
     memory_selection_done(&memory->selection);
     memory->save = NULL;
 }

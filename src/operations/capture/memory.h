@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/proc/tree.h"
+#include "host/memory/generator-search.h"
 #include "host/memory/save.h"
 
 struct capture;
@@ -10,12 +11,14 @@ struct capture;
 struct capture_memory {
     struct memory_selection selection; /* empty: CRIU saves everything */
     struct memory_save *save;          /* the running copy, or NULL */
+    struct generator_search *generators;
 };
 
 /* Estimates the amount of memory from what was known before the tree was frozen. */
 uint64_t capture_memory_estimate(const struct process_tree *tree);
 
-/* Starts the copy. The tree must be frozen, and CRIU must not have read its memory yet. */
+/* Starts the copy, and the search for random generators. The tree must be frozen, and CRIU must not
+ * have read its memory yet. */
 int capture_memory_start(struct capture *capture, struct error *error);
 
 /* Reports how much of the remaining memory CRIU has written. `context` is the capture. */

@@ -10,6 +10,7 @@
 #include "base/proc/tree.h"
 #include "data/blob/blob.h"
 #include "host/criu/images/reserve.h"
+#include "host/memory/reseed.h"
 #include "operations/restore/steps.h"
 
 /* Marks memory whose contents are in the bulk data, which CRIU's images don't list. */
@@ -72,9 +73,29 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
     return memory_load(&load, &progress, error);
 }
 
-int restore_load_memory(struct restore *restore, struct error *error)
+static int list_restored_processes(const struct restore *restore,
+                                   struct memory_process **ret_processes, size_t *ret_count,
+                                   struct error *error)
 {
     CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    struct memory_process *processes;
+    int r = restore_read_tree(restore, &tree, error);
+
+    if (r < 0)
+        return r;
+    processes = allocate((tree.count + 1) * sizeof *processes);
+    for (size_t i = 0; i < tree.count; i++)
+        processes[i] =
+            (struct memory_process){.pid = tree.processes[i].pid,
+                                    .inner = restore_saved_pid(restore, &tree.processes[i]),
+                                    .start_time = tree.processes[i].start_time};
+    *ret_processes = processes;
+    *ret_count = tree.count;
+    return 0;
+}
+
+int restore_load_memory(struct restore *restore, struct error *error)
+{
     CLEANUP(free_ptr) struct memory_process *processes = NULL;
     CLEANUP(free_bulk) struct bulk *bulk = NULL;
     struct memory_load load = {.images = restore->images,
@@ -92,16 +113,27 @@ int restore_load_memory(struct restore *restore, struct error *error)
     r = snapshot_open_bulk(restore->snapshot, &bulk, error);
     if (r < 0)
         return r;
-    r = restore_read_tree(restore, &tree, error);
+    r = list_restored_processes(restore, &processes, &load.count, error);
     if (r < 0)
         return r;
-    processes = allocate((tree.count + 1) * sizeof *processes);
-    for (size_t i = 0; i < tree.count; i++)
-        processes[load.count++] =
-            (struct memory_process){.pid = tree.processes[i].pid,
-                                    .inner = restore_saved_pid(restore, &tree.processes[i]),
-                                    .start_time = tree.processes[i].start_time};
     load.bulk = bulk;
     load.processes = processes;
     return memory_load(&load, &progress, error);
+}
+
+int restore_reseed(const struct restore *restore, struct error *error)
+{
+    CLEANUP(free_ptr) struct memory_process *processes = NULL;
+    struct reseed_request request = {
+        .list = json_object_get(snapshot_manifest(restore->snapshot), RESEED_MEMBER),
+        .images = restore->images,
+        .salt = restore->group ? group_session_id(restore->group) : NULL,
+        .reporter = restore->options->reporter};
+    int r;
+
+    if (json_is_array(request.list) && json_array_size(request.list) == 0)
+        return 0;
+    r = list_restored_processes(restore, &processes, &request.count, error);
+    request.processes = processes;
+    return r < 0 ? r : reseed_processes(&request, error);
 }

@@ -322,6 +322,8 @@ int restore_complete_stopped_processes(struct restore *restore, struct error *er
     if (r == 0)
         r = restore_await_models(restore, error);
     if (r == 0)
+        r = restore_reseed(restore, error);
+    if (r == 0)
         r = restore_group_wait(restore, error); /* no member runs unless all have their memory */
     if (r == 0)
         r = restore_accept_resets(restore, error);

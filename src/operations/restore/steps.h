@@ -263,6 +263,10 @@ int restore_load_forked_pages(const struct restore *restore, struct criu_session
  * and are stopped (memory.c). Errors: those of memory_load(). */
 int restore_load_memory(struct restore *restore, struct error *error);
 
+/* Gives the random generators in that memory new seeds (memory.c). Errors: those of
+ * reseed_processes(). */
+int restore_reseed(const struct restore *restore, struct error *error);
+
 /* Removes unused address space from the images before CRIU starts; it is reserved later
  * (host/criu/images/reserve.h). */
 int restore_reserve_memory(struct restore *restore, struct error *error);

@@ -16,6 +16,13 @@
 #include "host/criu/images/message.h"
 
 enum { MAPPING_SHMEM = MAPPING_REGULAR | MAPPING_FILE_SHARED | MAPPING_OF_MEMFD };
+enum { MAP_TYPE_DROPPABLE = 8 }; /* MAP_DROPPABLE, from Linux 6.11 on */
+
+static bool is_wiped_in_children(const Criu__Mapping *mapping)
+{
+    return (mapping->advice >> MADV_WIPEONFORK & 1) && !(mapping->advice >> MADV_DONTNEED & 1) &&
+           (mapping->flags & MAP_TYPE) != MAP_TYPE_DROPPABLE;
+}
 
 int criu_images_writable_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
                                 size_t *ret_count, struct error *error)
@@ -35,8 +42,8 @@ int criu_images_writable_memory(int directory, pid_t process, struct criu_memory
 
         if ((shared || image_mapping_is_plain(mapping)) &&
             (mapping->protection & (PROT_WRITE | PROT_EXEC)) == PROT_WRITE)
-            areas[count++] =
-                (struct criu_memory_area){mapping->start, mapping->end, mapping->start, shared};
+            areas[count++] = (struct criu_memory_area){mapping->start, mapping->end, mapping->start,
+                                                       shared, is_wiped_in_children(mapping)};
     }
     criu__memory__free_unpacked(memory, NULL);
     if (!areas)
@@ -44,6 +51,20 @@ int criu_images_writable_memory(int directory, pid_t process, struct criu_memory
     *ret_areas = areas;
     *ret_count = count;
     return 0;
+}
+
+bool criu_memory_is_private(const struct criu_memory_area *areas, size_t count, uint64_t start,
+                            size_t size)
+{
+    const uint64_t end = start + size;
+
+    if (end < start)
+        return false;
+    for (size_t i = 0; i < count && start < end; i++) {
+        if (!areas[i].shared && areas[i].start <= start && start < areas[i].end)
+            start = areas[i].end;
+    }
+    return start >= end;
 }
 
 static bool add_advice(Criu__Memory *memory, uint64_t start, uint64_t end, bool droppable)

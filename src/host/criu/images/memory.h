@@ -13,6 +13,7 @@ struct criu_memory_area {
     uint64_t start, end;
     uint64_t address; /* where `start` is while the area is filled */
     bool shared;      /* shared anonymous memory or a memfd, which CRIU creates for the restore */
+    bool wiped_in_children; /* by MADV_WIPEONFORK; not droppable memory, which is not saved */
 };
 
 /*
@@ -22,6 +23,10 @@ struct criu_memory_area {
  */
 int criu_images_writable_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
                                 size_t *ret_count, struct error *error);
+
+/* Whether private ones of these areas have all `size` bytes from `start`. */
+bool criu_memory_is_private(const struct criu_memory_area *areas, size_t count, uint64_t start,
+                            size_t size);
 
 /*
  * Adds what CRIU before 4.2 overlooks: memory that the kernel wipes in children (MADV_WIPEONFORK)

@@ -1,4 +1,4 @@
-foreach name : ['select', 'save']
+foreach name : ['generator', 'select', 'save']
   test('memory-' + name,
     executable('test-' + name, 'test-' + name + '.c',
       dependencies: [basic, proc, snapshot_fixture, memory, jansson]),

@@ -27,7 +27,7 @@ static json_t *save_to(int directory, const struct memory_selection *selection)
     struct error error = ERROR_INIT;
 
     assert_int_equal(bulk_writer_new(directory, &bulk, NULL), 0);
-    assert_int_equal(memory_save_start(selection, bulk, &save, NULL), 0);
+    assert_int_equal(memory_save_start(selection, bulk, NULL, &save, NULL), 0);
     if (memory_save_finish(save, NULL, &error) < 0)
         fail_msg("%s", error.message);
     assert_int_equal(bulk_writer_finish(bulk, NULL), 0);
