@@ -11,6 +11,7 @@ import servers  # before all that it makes to be found
 import policy
 import product
 import server_images
+import small_llama
 from api import connect_inside, wait_until
 from harness import contains, equal, expect, hub, safetensors, stores
 from labelled import apply, deployed, expect_replaced, expect_states, kubectl, log_of, name_of, scale, settled
@@ -44,9 +45,21 @@ def example(cluster):
     return deployment, service
 
 
+def use_models(cluster, deployment, volume):
+    """The folder takes the place of the example's claim."""
+    cluster.claim_folder(volume.name, volume, NAMESPACE)
+    claim, = (one["persistentVolumeClaim"] for one in spec_of(deployment)["volumes"] if one["name"] == "models")
+    claim["claimName"] = volume.name
+
+
 @contextlib.contextmanager
-def deployed_example(cluster):
+def deployed_example(cluster, ranks=1):
     deployment, service = example(cluster)
+    if ranks > 1:
+        volume = cluster.directory / "volumes/small-llama"
+        small_llama.write(volume, stores.runtime("vllm") / "model")
+        use_models(cluster, deployment, volume)
+        container_of(deployment)["args"] += ["--tensor-parallel-size", str(ranks)]
     try:
         apply(cluster, deployment, service)
         yield deployment
@@ -133,21 +146,20 @@ def expect_one_cold_start(cluster, client, pods, length):
     print(f"# Ready after {sorted((round(servers.seconds_until_ready(pod)), state_of(pod)) for pod in pods)}")
 
 
-@story
-def test_vllm(bench):
-    """The example's vLLM is saved with its label, and a pod on the other node gives the same answer from the bucket"""
+def expect_copy_on_other_node(bench, ranks):
+    """Returns the completion that both pods give."""
     cluster = bench.cluster
-    with deployed_example(cluster):
+    with deployed_example(cluster, ranks):
         source, = settled(cluster, NAME, START_SECONDS)
         expect_states(cluster, [source], "saved")
         contains(log_of(cluster, source), LOADING)
+        contains(log_of(cluster, source), f"world_size={ranks} rank={ranks - 1}")
         contains(log_of(cluster, source).partition("POST /checkpoint/prepare")[2], "POST /checkpoint/restore")
         contains((servers.process_of(cluster, source, "python3.13") / "environ").read_text(), "VLLM_NO_USAGE_STATS=1")
         name = name_of(snapshot_of(cluster, source, state="Ready"))
         expect(f"{name}.v1" in bench.store(NAMESPACE).versions(), "the snapshot in the bucket")
         equal(cluster.list("pvc", AGENT_NAMESPACE), [], "claims for snapshots")
         right = completion(cluster, source["status"]["podIP"])
-        contains(right, " Paris.")
 
         cluster.kubectl("cordon", source["spec"]["nodeName"])
         try:
@@ -157,6 +169,14 @@ def test_vllm(bench):
         expect_states(cluster, [copy], "restored")
         expect(LOADING not in log_of(cluster, copy), "no cold start")
         equal(completion(cluster, copy["status"]["podIP"]), right)
+    return right
+
+
+@story
+def test_vllm_ranks(bench):
+    """The example's vLLM is saved with two ranks and its label, and the other node gives the same log-probabilities"""
+    choice, = json.loads(expect_copy_on_other_node(bench, ranks=2))
+    expect(len(set(choice["logprobs"]["top_logprobs"][0].values())) > 1, f"weights that matter in {choice}")
 
 
 @by_name  # in the suite engines-long
@@ -211,14 +231,12 @@ def test_vllm_model(bench):
     model, repository = volume / "plain", volume / "hub/models--org--small"
     shutil.copytree(stores.runtime("vllm") / "model", model)
     hub.download(repository, "first", model)
-    cluster.claim_folder("vllm-models", volume, NAMESPACE)
     deployment, _ = example(cluster)
+    use_models(cluster, deployment, volume)
     container = container_of(deployment)
     container["command"][container["command"].index("/models")] = "org/small"
     container["env"] = [{"name": "HF_HOME", "value": "/models"}]
     del container["lifecycle"]
-    claim, = (one["persistentVolumeClaim"] for one in spec_of(deployment)["volumes"] if one["name"] == "models")
-    claim["claimName"] = "vllm-models"
     with deployed(cluster, deployment):
         source, = settled(cluster, NAME, START_SECONDS)
         snapshot_of(cluster, source, state="Ready")
@@ -255,9 +273,9 @@ def test_vllm_model(bench):
 @by_name  # in the suite engines-long, with a cluster of its own
 def test_vllm_azure(bench):
     """The example's vLLM is saved with its label, and restored on the other node from a container of Azurite"""
-    test_vllm(bench)
+    contains(expect_copy_on_other_node(bench, ranks=1), " Paris.")
     expect(sum(bench.counted(node, "received_bytes", "restore", "prefetch") for node in ("n1", "n2")) > 100 << 20,
            "the snapshot to come from the store")
 
 
-TESTS = [test_vllm, test_vllm_rollout, test_vllm_model]
+TESTS = [test_vllm_ranks, test_vllm_rollout, test_vllm_model]
