@@ -273,6 +273,19 @@ def test_not_saved(setup, code):
         pod.await_probe("open")
 
 
+def test_broken_source(setup):
+    """An engine that fails its canary is not saved, and its gate opens"""
+    with Labelled(setup, TEST_FLAGS="--test-faults /data/faults") as pod:
+        (pod.data / "faults").write_text("nan /v1/completions")
+        operation = pod.order(SOURCE)
+        pod.container.wait_text("serving")
+        pod.probe()
+        result = operation.result()
+        equal((result["code"], result.get("snapshot"), pod.probe()), ("canary-failed", None, "open"))
+        contains(result["message"], "not JSON compliant: nan")
+        equal(pod.state()["asleep"], False)
+
+
 def test_wrong_copy(setup, snapshot):
     """A copy that fails its canary is ended, and the same container starts cold"""
     with Labelled(setup) as pod:

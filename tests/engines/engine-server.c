@@ -19,16 +19,24 @@
  *     --test-spoils                 it has other weights after a wake
  *     --test-breaks                 a prepare fails, and vLLM then stays in its state "failed"
  *     --test-thread                 it starts a second thread, as real engines do
- *     --test-embeds                 it generates no text
+ *     --test-worker                 it starts a second process, which has two threads
+ *     --test-embeds                 it gives embeddings instead of text
+ *     --test-listens                it gives neither, like a model for speech
+ *     --test-refuses TEXT           its answer to /checkpoint/prepare, with status 400
  *     --test-loading FILE           /health says 503 as long as the file exists
  *     --test-faults FILE            read for each request. Lines of "fail PATH", "hang PATH" and
- *                                   "exit PATH"; "fail-after" and "hang-after" do the work first
+ *                                   "exit PATH"; "fail-after" and "hang-after" do the work first.
+ *                                   "nan PATH" computes NaN. After "crash PATH", the worker is
+ *                                   gone and all requests fail. "rank-N" in place of PATH stands
+ *                                   for the requests to that data-parallel rank
+ *
+ * $TEST_FLAGS has further arguments, such as those that a real engine reads from --config.
  *
  * The text of an answer depends on the model's name and on all weights, except for the last byte
  * of a file: that changes only the log-probabilities. Each token fills 4 KiB of the cache, which
  * has 16 MiB. Requests for text wait while the server sleeps. Each request is printed as
- * "METHOD PATH". GET /test/state returns {asleep, cacheBytes, born, host}; `born` is the host name
- * at the start.
+ * "METHOD PATH", and one for a rank also as "rank-N". GET /test/state returns {asleep, cacheBytes,
+ * born, host}; `born` is the host name at the start.
  */
 #include <arpa/inet.h>
 #include <dlfcn.h>
@@ -46,6 +54,7 @@
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum { WEIGHT_BYTES = 4 << 20, CACHE_BYTES = 16 << 20, TOKEN_BYTES = 4096, CLIENTS = 64 };
@@ -56,7 +65,7 @@ enum stage { RUNNING, PREPARING, PREPARED, FAILED };
 struct client {
     char request[8192];
     size_t length;
-    char method[8], path[128];
+    char method[8], path[128], rank[32];
     const char *body; /* NULL until the request is complete */
     bool hangs;
 };
@@ -64,7 +73,8 @@ struct client {
 static char **arguments;
 static enum engine engine;
 static enum stage stage;
-static bool paused;
+static bool paused, crashed, computes_nan;
+static pid_t worker;
 static const char *model;
 static char born[256], answer[2048];
 static void *driver;
@@ -253,6 +263,27 @@ static void cache_fill(size_t tokens)
     cache_filled += bytes;
 }
 
+static int complain(int status, const char *message)
+{
+    (void)snprintf(answer, sizeof answer, "{\"message\":\"%s\"}", message);
+    return status;
+}
+
+static int embedding_compute(bool native)
+{
+    char numbers[64] = "null,null";
+    unsigned drift;
+    const uint64_t sum = weights_sum(&drift);
+
+    if (!flag_find("--test-embeds"))
+        return native ? complain(400, "This model does not appear to be an embedding model") : 404;
+    if (!computes_nan)
+        (void)snprintf(numbers, sizeof numbers, "%f,%f", (double)(sum & 0xffff) / 64, drift / 8.0);
+    (void)snprintf(answer, sizeof answer, "%s{\"embedding\":[%s]}%s", native ? "" : "{\"data\":[",
+                   numbers, native ? "" : "]}");
+    return 200;
+}
+
 static int text_generate(const char *body, bool native)
 {
     const char *prompt = member_find(body, native ? "\"text\"" : "\"prompt\"");
@@ -260,8 +291,10 @@ static int text_generate(const char *body, bool native)
     char numbers[256] = "";
     unsigned drift;
 
-    if (flag_find("--test-embeds"))
-        return engine == VLLM ? 404 : 400;
+    if (flag_find("--test-embeds") || flag_find("--test-listens"))
+        return native ? 400 : 404;
+    if (computes_nan && engine == VLLM)
+        return complain(400, "Out of range float values are not JSON compliant: nan");
     if (*prompt != '"' || strstr(body, "$(") || (engine == TRTLLM && !strstr(body, "\"model\"")))
         return 400;
     if (stage == FAILED)
@@ -275,6 +308,8 @@ static int text_generate(const char *body, bool native)
         (void)snprintf(numbers + strlen(numbers), sizeof numbers - strlen(numbers), "%s%s%f%s",
                        i ? "," : "", native ? "[" : "",
                        -(double)((sum >> 8 * i & 0xff) + 8 * drift) / 64, native ? ",7,null]" : "");
+    if (computes_nan)
+        (void)snprintf(numbers, sizeof numbers, native ? "[null,7],[null,7]" : "null,null");
     if (native)
         (void)snprintf(answer, sizeof answer,
                        "{\"text\":\"%016llx\",\"meta_info\":{\"id\":\"%llx\","
@@ -345,8 +380,12 @@ static int checkpoint_route(const struct client *client)
     if (request_is(client, "GET", "/checkpoint/status"))
         return before == PREPARED ? 200 : 503;
     if (request_is(client, "POST", "/checkpoint/prepare")) {
-        if (!can_free_memory() || flag_find("--kv-offloading-size"))
-            return 400;
+        if (!can_free_memory())
+            return complain(400, "Preparing for a checkpoint requires --enable-memory-saver");
+        if (flag_find("--kv-offloading-size"))
+            return complain(400, "OffloadingConnector does not support process checkpoints");
+        if (flag_find("--test-refuses"))
+            return complain(400, option_value("--test-refuses", ""));
         paused = true;
         stage = before == RUNNING ? PREPARING : stage;
         return 200;
@@ -379,6 +418,8 @@ static int sglang_route(const struct client *client)
         return strstr(client->path, "/checkpoint/") ? 404 : 400;
     if (request_is(client, "POST", "/generate"))
         return text_generate(client->body, true);
+    if (request_is(client, "POST", "/encode"))
+        return embedding_compute(true);
     if (pauses || request_is(client, "POST", "/continue_generation")) {
         paused = pauses;
         return 200;
@@ -442,6 +483,8 @@ static int request_route(const struct client *client)
     }
     if (request_is(client, "POST", "/v1/completions"))
         return text_generate(client->body, false);
+    if (request_is(client, "POST", "/v1/embeddings"))
+        return embedding_compute(false);
     if (strstr(client->path, "/checkpoint/") && !has_old_routes() &&
         (engine == SGLANG || (engine == VLLM && can_free_memory())))
         return checkpoint_route(client);
@@ -463,6 +506,11 @@ static bool fault_is_set(const char *kind, const char *path)
     return found;
 }
 
+static bool request_has_fault(const struct client *client, const char *kind)
+{
+    return fault_is_set(kind, client->path) || fault_is_set(kind, client->rank);
+}
+
 static void client_close(size_t index)
 {
     (void)close(sockets[index].fd);
@@ -478,8 +526,13 @@ static void client_answer(size_t index)
     (void)snprintf(answer, sizeof answer, "{}");
     if (fault_is_set("exit", client->path))
         _exit(1);
+    if (worker > 0 && !crashed && fault_is_set("crash", client->path))
+        crashed = kill(worker, SIGKILL) == 0 && waitpid(worker, NULL, 0) == worker;
+    computes_nan = request_has_fault(client, "nan");
     client->hangs = fault_is_set("hang", client->path);
-    if (!client->hangs && !fault_is_set("fail", client->path))
+    if (crashed)
+        status = complain(500, "EngineCore encountered an issue");
+    else if (!client->hangs && !request_has_fault(client, "fail"))
         status = request_route(client);
     client->hangs = client->hangs || fault_is_set("hang-after", client->path);
     if (fault_is_set("fail-after", client->path))
@@ -491,6 +544,19 @@ static void client_answer(size_t index)
                   "Connection: close\r\n\r\n%s",
                   status, strlen(answer), answer);
     client_close(index);
+}
+
+static void client_note_rank(struct client *client)
+{
+    const char *header = strcasestr(client->request, "\r\nX-data-parallel-rank:");
+    const char *rank = engine == SGLANG ? member_find(client->body, "\"routed_dp_rank\"")
+                       : header         ? strchr(header, ':') + 1
+                                        : "";
+
+    if (!*rank)
+        return;
+    (void)snprintf(client->rank, sizeof client->rank, "rank-%lu", strtoul(rank, NULL, 10));
+    (void)dprintf(STDOUT_FILENO, "%s\n", client->rank);
 }
 
 static void client_read(size_t index)
@@ -512,6 +578,7 @@ static void client_read(size_t index)
     client->body = end + 4;
     (void)sscanf(client->request, "%7s %127[^? ]", client->method, client->path);
     (void)dprintf(STDOUT_FILENO, "%s %s\n", client->method, client->path);
+    client_note_rank(client);
 }
 
 static int listener_open(void)
@@ -557,6 +624,8 @@ static void clients_serve(void)
 static void server_end(int number)
 {
     (void)number;
+    if (worker > 0 && !crashed)
+        (void)kill(worker, SIGKILL);
     _exit(0);
 }
 
@@ -567,11 +636,45 @@ static void *thread_idle(void *unused)
     return unused;
 }
 
+static void thread_start(void)
+{
+    if (pthread_create(&(pthread_t){0}, NULL, thread_idle, NULL) != 0)
+        errx(1, "could not start a thread");
+}
+
+/* Returns when it has its thread. */
+static void worker_start(void)
+{
+    int started[2];
+
+    if (pipe(started) < 0 || (worker = fork()) < 0)
+        err(1, "could not start the worker");
+    if (worker == 0)
+        thread_start();
+    (void)close(started[1]);
+    (void)!read(started[0], &(char){0}, 1);
+    (void)close(started[0]);
+    if (worker == 0)
+        (void)thread_idle(NULL);
+}
+
+static void arguments_collect(int argc, char **argv)
+{
+    static char flags[1024];
+    size_t count = (size_t)argc;
+
+    (void)snprintf(flags, sizeof flags, "%s", getenv("TEST_FLAGS") ? getenv("TEST_FLAGS") : "");
+    arguments = host_map((count + sizeof flags) * sizeof *arguments);
+    memcpy(arguments, argv, count * sizeof *argv);
+    for (char *rest = flags; (arguments[count] = strtok_r(NULL, " ", &rest));)
+        count++;
+}
+
 int main(int argc, char **argv)
 {
     int first = argc > 1 && is_same(argv[1], "serve") ? 2 : 1;
 
-    arguments = argv;
+    arguments_collect(argc, argv);
     engine = is_same(basename(argv[0]), "sglang")         ? SGLANG
              : is_same(basename(argv[0]), "trtllm-serve") ? TRTLLM
                                                           : VLLM;
@@ -579,8 +682,10 @@ int main(int argc, char **argv)
     (void)signal(SIGTERM, server_end);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)gethostname(born, sizeof born - 1);
-    if (flag_find("--test-thread") && pthread_create(&(pthread_t){0}, NULL, thread_idle, NULL) != 0)
-        errx(1, "could not start a thread");
+    if (flag_find("--test-worker"))
+        worker_start();
+    if (flag_find("--test-thread"))
+        thread_start();
     if (flag_find("--test-gpu"))
         driver_load();
     if (flag_find("--test-mapped"))

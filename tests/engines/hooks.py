@@ -371,7 +371,7 @@ def test_refusals_come_before_the_prepare(machine):
     server = Engine(machine)
     secret = {"http": {"method": "POST", "path": WAKE, "headers": {"Authorization": f"Bearer {KEY}"}}}
     for options, code, status in (
-            (["--engine", "auto", "--id", "all", "--member", "0/1"], "hooks-group", REFUSED),
+            (["--engine", "auto", "--id", "all", "--member", "0/2"], "hooks-group", REFUSED),
             (server.profile(pause=[{"name": "own", "prepare": [post(SLEEP)], "wake": [secret]}]),
              "hook-secret", USAGE)):
         seen, output = fails(machine, "checkpoint", "llm", *options, status=status)
@@ -389,7 +389,10 @@ def test_mistakes_in_a_profile_are_named(machine):
     contains(notes, "/txet [canary-partial]")
     contains(notes, "POST /slep: The workload answered with status 404")
     no_key = server.profile(apiKey=None, warmUp=None, pause=None, advice=None)
-    equal(notes_of(machine.must("checkpoint", "llm", "--leave-running", *no_key)),
+    equal(fails(machine, "checkpoint", "llm", "--leave-running", *no_key)[0], "hook-denied")
+    optional = server.profile(apiKey=None, warmUp=None, pause=None, advice=None,
+                              canary={"request": completion(optional=True)})
+    equal(notes_of(machine.must("checkpoint", "llm", "--leave-running", *optional)),
           ["canary-skipped", "model-unused"])
     contains(fails(machine, "checkpoint", "llm", "--profile", "vllm", status=USAGE)[1], "--engine vllm")
 

@@ -10,6 +10,7 @@ endforeach
 suite_programs += engine_servers
 
 suites += {
+  'engines/health': {'long': true},
   'engines/hooks': {'also': 'sanitized'},
   'engines/hooks-container': {},
   'engines/models': {'long': true},

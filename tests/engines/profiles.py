@@ -78,8 +78,7 @@ def test_traffic_does_not_grow_the_snapshot(machine, name):
     ((), ("sglang", "--enable-memory-saver"), "SGLANG_ADMIN_API_KEY"),
     ((), ("trtllm-serve",), "signature"),
     ((), ("trtllm-serve", *OLD), "sleep_config"),
-    ((), ("vllm", "--enable-sleep-mode", "--test-embeds"), "set canary"),
-    (ADMIN_KEY, ("sglang", "--enable-memory-saver", "--test-embeds"), "set canary"),
+    ((), ("vllm", "--enable-sleep-mode", "--test-listens"), "set canary"),
 ], ids=lambda value: value if isinstance(value, str) else " ".join(value[:1]))
 def test_a_missing_route_is_a_note(machine, start, arguments, advice):
     server = Server(machine, "llm", [*start, *engine(*arguments)])

@@ -112,14 +112,25 @@ static int report_denial(const struct action_run *run, struct error *error)
                                                 : "No key was found in its settings");
 }
 
+static bool answer_means_missing(const json_t *action, const struct hook_answer *answer)
+{
+    const json_t *texts = json_object_get(action, "missingTexts");
+    const int status = answer->status;
+
+    for (size_t i = 0; answer->body && i < json_array_size(texts); i++)
+        if (strstr(answer->body, json_string_value(json_array_get(texts, i))))
+            return true;
+    return action_lists_status(action, "missing", status) ||
+           (action_is(action, "http") && (status == 404 || status == 405 || status == 501));
+}
+
 static int judge_answer(struct action_run *run, struct error *error)
 {
     const json_t *action = run->attempt.action;
     bool http = action_is(action, "http");
     int status = run->answer.status, r;
     CLEANUP(free_ptr) char *quote = NULL;
-    bool missing = action_lists_status(action, "missing", status) ||
-                   (http && (status == 404 || status == 405 || status == 501));
+    bool missing = answer_means_missing(action, &run->answer);
 
     if (action_is(action, "file"))
         return 0;
@@ -137,6 +148,15 @@ static int judge_answer(struct action_run *run, struct error *error)
     return run->attempt.final ? -ENOTRECOVERABLE : r;
 }
 
+/* Its last answer may say why. */
+static int report_end(const struct action_run *run, struct error *error)
+{
+    CLEANUP(free_ptr) char *quote = quote_answer(run->answer.body ? run->answer.body : "", false);
+
+    return error_set(error, "process-gone", ESRCH, "The workload has ended%s%s",
+                     *quote ? ", and its last answer was" : "", quote);
+}
+
 static int make_attempt(struct action_run *run, struct error *error)
 {
     uint64_t end = clock_now_usec() +
@@ -151,7 +171,7 @@ static int make_attempt(struct action_run *run, struct error *error)
         r = judge_answer(run, error);
     hook_key_hide(run->key, &error->message);
     if (r < 0 && r != -EINTR && !process_runs(&run->process))
-        return error_set(error, "process-gone", ESRCH, "The workload has ended");
+        return report_end(run, error);
     return r;
 }
 

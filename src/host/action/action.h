@@ -19,6 +19,7 @@ struct hook_target {
     /* Arrays of strings, as the workload was started; NULL: those that its processes show now.
      * Programs that set their title overwrite these. */
     const json_t *arguments, *environment;
+    const json_t *config;   /* further arguments, from a file that its engine reads; or NULL */
     unsigned port;          /* for requests that name none; 0: its only listening TCP port */
     const char *socket;     /* a unix socket, which those requests use instead; or NULL */
     const json_t *api_key;  /* where the key for its API is (hook_key_check); or NULL */
@@ -45,7 +46,8 @@ char *hook_action_name(const json_t *action);
 
 /* Runs an action, and repeats it until its deadline if it asks for that. An interruption ends it.
  * `ret_answer` may be NULL. Errors:
- *   "hook-missing"  the workload has no such route: 404, 405, 501 or a status in `missing`
+ *   "hook-missing"  the workload has no such route: 404, 405, 501, or as in `missing` and
+ *                   `missingTexts`
  *   "hook-denied"   it wants a key, or another one
  *   "hook-address"  no socket of the workload listens at the port
  *   "hook-unsafe"   a command can't be limited to the rights of the workload
@@ -55,8 +57,9 @@ int hook_action_run(const struct hook_target *target, const json_t *action,
                     struct hook_answer *ret_answer, struct error *error);
 
 /* The value of the first of these flags ("--port 80", "--port=80") in the first of the target's
- * commands that has one, or else of the first of these variables that is not empty. Both are arrays
- * of strings, or NULL. Returns NULL if the target has none of them. The caller frees the text. */
+ * commands that has one, or in its `config`, or else of the first of these variables that is not
+ * empty. Both are arrays of strings, or NULL. Returns NULL if the target has none of them. The
+ * caller frees the text. */
 char *hook_target_setting(const struct hook_target *target, const json_t *flags,
                           const json_t *variables);
 
@@ -67,3 +70,9 @@ char *hook_target_last_variable(const struct hook_target *target, const char *na
 /* The arguments of the target, and then those of the other processes of its tree: an array of
  * arrays of strings. A new reference. */
 json_t *hook_target_commands(const struct hook_target *target);
+
+/* Reads a regular file of up to 1 MiB that an argument of the target names. It is opened with the
+ * root, the directory and the rights of the process that has this argument. The caller frees the
+ * text. Errors: "hook-denied", "hook-timeout", "hook-unsafe", "process-gone", "interrupted". */
+int hook_target_read_file(const struct hook_target *target, const char *path, char **ret_text,
+                          struct error *error);

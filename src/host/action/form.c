@@ -209,6 +209,7 @@ static const struct member_rule action_rules[] = {
     {"successThreshold", is_threshold, "a whole number from 1 to 1000", false},
     {"statuses", is_passing_list, EXPECTED_STATUSES, false},
     {"missing", is_status_list, EXPECTED_STATUSES, false},
+    {"missingTexts", is_name_list, EXPECTED_NAMES, false},
     {"fatal", is_status_list, EXPECTED_STATUSES, false},
     {"optional", is_switch, EXPECTED_SWITCH, false},
     {"advice", is_plain_text, "a string", false},

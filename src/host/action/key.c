@@ -3,82 +3,31 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <linux/magic.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/vfs.h>
 
 #include "base/basic/cleanup.h"
-#include "base/basic/file.h"
 #include "base/basic/json-member.h"
 #include "base/basic/json-shape.h"
 #include "base/basic/text.h"
 #include "base/proc/parse.h"
-#include "host/action/enter.h"
+#include "host/action/file-read.h"
 
 #define BLANKS " \t\r\n"
 
 enum {
-    KEY_FILE_MAXIMUM = 64 << 10,
     /* A shorter key, such as "test", also occurs by chance in answers that have to stay usable. */
     DISTINCT_KEY_LENGTH = 8,
     ANSWER_DEPTH_MAXIMUM = 64,
     ANSWER_VALUES_MAXIMUM = HOOK_ANSWER_MAXIMUM,
 };
 
-/* Symbolic links are followed, because the files of a Secret are links. The file is examined before
- * it is opened for reading: opening a device may have effects, and a file of /proc could be one of
- * this process. `own_fds` is /proc/self/fd. */
-static int open_key_file(int own_fds, const char *path)
-{
-    CLEANUP(close_fd) int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), found = -1;
-    CLEANUP(free_ptr) char *directory = path[0] == '/' ? text_copy("") : getcwd(NULL, 0);
-    CLEANUP(free_ptr) char *full = NULL, *number = NULL;
-    struct statfs system;
-    struct stat st;
-    int fd;
-
-    if (root < 0 || !directory)
-        return -ENOENT;
-    full = text_format("%s/%s", directory, path);
-    found = file_open_in_root(root, full, O_PATH, 0);
-    if (found < 0)
-        return found;
-    if (fstat(found, &st) < 0 || fstatfs(found, &system) < 0 || !S_ISREG(st.st_mode) ||
-        system.f_type == PROC_SUPER_MAGIC)
-        return -EINVAL;
-    number = text_format("%d", found);
-    fd = openat(own_fds, number, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    return fd < 0 ? -errno : fd;
-}
-
-static int read_key_inside(struct hook_step *step, struct step_output *output, struct error *error)
-{
-    CLEANUP(close_fd) int own_fds = open("/proc/self/fd", O_PATH | O_CLOEXEC), fd = -1;
-    int r = workload_enter(step->attempt, 0, error);
-    ssize_t length;
-
-    if (r < 0)
-        return r;
-    fd = open_key_file(own_fds, step->context);
-    length = fd < 0 ? fd : read(fd, output->data, KEY_FILE_MAXIMUM);
-    if (length < 0)
-        return error_set(error, "hook-denied", fd < 0 ? fd : errno,
-                         "Can't read the file with its key");
-    output->length = (size_t)length;
-    return 0;
-}
-
 /* Takes the first line that is neither empty nor a comment. */
 static int read_key_file(const struct hook_attempt *attempt, const char *path, char **ret_key,
                          struct error *error)
 {
-    const struct hook_step step = {
-        .work = read_key_inside, .attempt = attempt, .context = path, .fd = -1};
-    CLEANUP(hook_answer_done) struct hook_answer file = {0};
-    int r = hook_step_run(step, &file, NULL, error);
-    char *rest = file.body, *line;
+    CLEANUP(free_ptr) char *text = NULL;
+    int r = hook_file_read(attempt, path, "the file with its key", &text, error);
+    char *rest = text, *line;
 
     while (r == 0 && (line = parse_line(&rest))) {
         line += strspn(line, BLANKS);

@@ -8,7 +8,7 @@ hook_runner_path = custom_target('runner-path', input: hook_runner, output: 'run
 
 hook_lib = static_library('hook',
   'action.c', 'address.c', 'attempt.c', 'command.c', 'confinement.c', 'connections.c', 'enter.c', 'file.c',
-  'form.c', 'key.c', 'request.c', 'settings.c', hook_runner_path,
+  'file-read.c', 'form.c', 'key.c', 'request.c', 'settings.c', hook_runner_path,
   include_directories: source_dir, dependencies: [basic, proc, http, jansson])
 hook = declare_dependency(link_with: hook_lib, include_directories: source_dir,
   dependencies: [basic, proc, http, jansson])

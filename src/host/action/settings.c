@@ -46,6 +46,21 @@ static json_t *collect_strings(pid_t root, const json_t *given, const char *file
     return lists;
 }
 
+pid_t process_with_argument(pid_t root, const char *argument)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+
+    (void)process_tree_read(root, &tree, NULL);
+    for (size_t i = tree.count; i > 0; i--) {
+        json_auto_t *strings = process_strings_read(tree.processes[i - 1].pid, "cmdline");
+
+        for (size_t k = 0; k < json_array_size(strings); k++)
+            if (text_equal(json_string_value(json_array_get(strings, k)), argument))
+                return tree.processes[i - 1].pid;
+    }
+    return root;
+}
+
 json_t *hook_target_commands(const struct hook_target *target)
 {
     json_t *commands = collect_strings(target->pid, target->arguments, "cmdline"), *command, *item;
@@ -92,6 +107,8 @@ static char *find_setting(const struct hook_target *target, const json_t *names,
         return NULL;
     lists = arguments ? collect_strings(target->pid, target->arguments, "cmdline")
                       : collect_strings(target->pid, target->environment, "environ");
+    if (arguments)
+        (void)json_array_append_new(lists, json_deep_copy(target->config));
     for (size_t i = 0; i < json_array_size(lists); i++) {
         for (size_t j = 0; j < json_array_size(names); j++) {
             const char *name = json_string_value(json_array_get(names, j));

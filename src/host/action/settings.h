@@ -8,3 +8,6 @@
 /* Returns the strings in "cmdline" or "environ" of a process, with their bytes unchanged. The array
  * is empty if the file can't be read. A new reference. */
 json_t *process_strings_read(pid_t pid, const char *file);
+
+/* The last process of a tree that has this argument, or else its root. */
+pid_t process_with_argument(pid_t root, const char *argument);

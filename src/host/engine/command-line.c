@@ -252,3 +252,11 @@ bool arguments_have_flag(const json_t *arguments, const char *flag)
             return true;
     return false;
 }
+
+bool arguments_have_any(const json_t *arguments, const json_t *flags)
+{
+    for (size_t i = 0; i < json_array_size(flags); i++)
+        if (arguments_have_flag(arguments, json_string_value(json_array_get(flags, i))))
+            return true;
+    return false;
+}

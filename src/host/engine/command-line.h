@@ -14,7 +14,8 @@
  */
 json_t *command_line_find(const json_t *commands, const json_t *patterns);
 
-/* These take "_" for "-" in a flag, as the parsers of engines do. The second one appends each value
+/* These take "_" for "-" in a flag, as the parsers of engines do. The last one appends each value
  * of each of `flags`, which may be repeated and have several. */
 bool arguments_have_flag(const json_t *arguments, const char *flag);
+bool arguments_have_any(const json_t *arguments, const json_t *flags);
 void arguments_append_values(json_t *values, const json_t *arguments, const json_t *flags);

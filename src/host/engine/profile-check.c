@@ -230,6 +230,39 @@ static int canary_members_check(const json_t *canary, const char *path, struct e
     return members_check(canary, rules, path, error);
 }
 
+static int canaries_check(const json_t *value, const char *path, struct error *error)
+{
+    return json_is_array(value) ? list_check(value, canary_members_check, path, error)
+                                : canary_members_check(value, path, error);
+}
+
+static int ranks_setting_check(const json_t *value, const char *path, struct error *error)
+{
+    static const struct member_rule rules[] = {
+        {.name = "flags", .check = string_check, .is_list = true, .required = true},
+        {.name = "unlessFlags", .check = string_check, .is_list = true},
+        {.name = "header", .check = short_name_check},
+        {.name = "member", .check = short_name_check},
+        {0},
+    };
+
+    return members_check(value, rules, path, error);
+}
+
+static int limit_check(const json_t *value, const char *path, struct error *error)
+{
+    static const struct member_rule rules[] = {
+        {.name = "flags", .check = string_check, .is_list = true, .required = true},
+        {0},
+    };
+    const json_int_t number = json_integer_value(value);
+
+    return json_is_object(value)
+               ? members_check(value, rules, path, error)
+               : value_expect(json_is_integer(value) && number >= 0 && number <= INT32_MAX, path,
+                              "a whole number that is not negative, or {flags}", error);
+}
+
 static int one_machine_check(const json_t *value, const char *path, struct error *error)
 {
     static const struct member_rule rules[] = {
@@ -247,6 +280,9 @@ static int unsupported_feature_check(const json_t *value, const char *path, stru
         {.name = "flags", .check = string_check, .is_list = true, .required = true},
         {.name = "only", .check = string_check, .is_list = true},
         {.name = "except", .check = string_check, .is_list = true},
+        {.name = "above", .check = limit_check},
+        {.name = "with", .check = string_check, .is_list = true},
+        {.name = "refusal", .check = string_check},
         {.name = "reason", .check = string_check, .required = true},
         {0},
     };
@@ -262,7 +298,7 @@ static int unsupported_feature_check(const json_t *value, const char *path, stru
         {.name = "pause", .check = pause_method_check, .is_list = true},   \
         {.name = "advice", .check = string_check},                         \
     {                                                                      \
-        .name = "canary", .check = canary_members_check                    \
+        .name = "canary", .check = canaries_check                          \
     }
 
 int profile_check(const json_t *profile, struct error *error)
@@ -274,9 +310,12 @@ int profile_check(const json_t *profile, struct error *error)
         {.name = "variables", .check = variables_check},
         {.name = "oneMachine", .check = one_machine_check},
         {.name = "unsupported", .check = unsupported_feature_check, .is_list = true},
+        {.name = "configFlags", .check = string_check, .is_list = true},
+        {.name = "ranks", .check = ranks_setting_check},
         {.name = "port", .check = port_setting_check},
         {.name = "socket", .check = string_setting_check},
         {.name = "certificate", .check = string_setting_check},
+        {.name = "clientCertificate", .check = string_setting_check},
         {.name = "pathPrefix", .check = string_setting_check},
         {.name = "model", .check = string_setting_check},
         {.name = "modelFiles", .check = string_setting_check},

@@ -27,7 +27,8 @@ static json_t *respell_case(const char *text, int (*convert)(int))
 static json_t *respell_text(const char *member, const char *text)
 {
     static const char *const numbers[] = {"port",     "default", "tolerance", "successThreshold",
-                                          "statuses", "missing", "fatal",     NULL};
+                                          "statuses", "missing", "fatal",     "above",
+                                          NULL};
     json_auto_t *number = NULL;
 
     if (text_equal(member, "method"))

@@ -88,14 +88,10 @@ static json_t *profile_merge(const json_t *base, const json_t *own)
 static void add_variables_of_one_machine(json_t *profile, const json_t *commands)
 {
     const json_t *rule = json_object_get(profile, "oneMachine");
-    const json_t *flags = json_object_get(rule, "unlessFlags");
     json_auto_t *arguments = command_line_find(commands, json_object_get(profile, "commands"));
 
-    if (!rule || !arguments)
+    if (!rule || !arguments || arguments_have_any(arguments, json_object_get(rule, "unlessFlags")))
         return;
-    for (size_t i = 0; i < json_array_size(flags); i++)
-        if (arguments_have_flag(arguments, json_string_value(json_array_get(flags, i))))
-            return;
     if (!profile_variables(profile))
         json_object_set_new(profile, "variables", json_object());
     json_object_update_missing(json_object_get(profile, "variables"),

@@ -14,6 +14,8 @@
 #define ENGINE_AUTO "auto"
 #define ENGINE_NONE "none"
 
+enum { RANKS_MAXIMUM = 1024 };
+
 /* What the user has asked for. Both are borrowed. */
 struct engine_choice {
     const char *name;      /* of a profile, ENGINE_AUTO or ENGINE_NONE; NULL: none */
@@ -46,13 +48,21 @@ json_t *profile_setting(const json_t *profile, const struct hook_target *target,
 /* The same for a member whose flags may be repeated and have several values: a new array. */
 json_t *profile_values(const json_t *profile, const struct hook_target *target, const char *member);
 
-/* Returns the arguments that follow the engine's command, a new reference, or NULL. */
+/* Returns the arguments that follow the engine's command, with `config` of the target: a new
+ * reference, or NULL. */
 json_t *profile_arguments(const json_t *profile, const struct hook_target *target);
 
-/* Refuses an engine that was started with a feature of the member `unsupported`.
- * "engine-unsupported" */
-int profile_check_arguments(const json_t *profile, const struct hook_target *target,
-                            struct error *error);
+/* The last value of any of these flags in an engine's `arguments`, or NULL. The caller frees it. */
+char *profile_flag_value(const struct hook_target *target, const json_t *arguments,
+                         const json_t *flags);
+
+/* The same as a whole number. Returns whether there is one. */
+bool profile_flag_number(const struct hook_target *target, const json_t *arguments,
+                         const json_t *flags, int *ret_number);
+
+/* Returns {count, header, member} for an engine with several data-parallel ranks: a new reference,
+ * or NULL. A request selects a rank by that header or that member of its body, if they exist. */
+json_t *profile_ranks(const json_t *profile, const struct hook_target *target);
 
 /* Applies a profile to a workload. `is_fresh`: it has had no traffic. Returns its recipe, a new
  * reference:
@@ -67,9 +77,10 @@ int profile_check_arguments(const json_t *profile, const struct hook_target *tar
  *                  A method may have its own `apiKey`. With `mirrored`, each action of `wake`
  *                  undoes one of `prepare`, in reverse order
  *   advice         optional: what adds the routes of `pause`, as a sentence
- *   canary         optional: {request, equal, near, tolerance}. `request` is an action. `equal` and
- *                  `near` are JSON pointers into its answer: to values that must be the same, and
- *                  to numbers that may differ by `tolerance`
+ *   canary         an array of {request, equal, near, tolerance}. The first one whose route the
+ *                  engine has is used, and a snapshot has only that object. `request` is an action.
+ *                  `equal` and `near` are JSON pointers into its answer: to values that must be the
+ *                  same, and to numbers that may differ by `tolerance`
  *
  * All arrays are optional. */
 json_t *profile_recipe(const json_t *profile, const struct hook_target *target, bool is_fresh);

@@ -28,14 +28,14 @@ static char *setting_expand(const struct hook_target *target, const char *text)
 static char *setting_read(const struct hook_target *target, const json_t *arguments,
                           const json_t *setting)
 {
+    const json_t *flags = json_object_get(setting, "flags");
     const struct hook_target engine = {.arguments = arguments};
     const char *first = json_string_value(json_array_get(arguments, 0));
     char *text;
 
     if (json_is_true(json_object_get(setting, "firstArgument")) && first && first[0] != '-')
         return text_copy(first);
-    text =
-        hook_target_setting(arguments ? &engine : target, json_object_get(setting, "flags"), NULL);
+    text = hook_target_setting(arguments ? &engine : target, flags, NULL);
     return text ? text : hook_target_setting(target, NULL, json_object_get(setting, "variables"));
 }
 
@@ -71,11 +71,36 @@ static json_t *string_resolve(const struct hook_target *target, const json_t *ar
     return json_string(expanded);
 }
 
+char *profile_flag_value(const struct hook_target *target, const json_t *arguments,
+                         const json_t *flags)
+{
+    json_auto_t *values = json_array();
+    const char *last;
+
+    arguments_append_values(values, arguments, flags);
+    last = json_string_value(json_array_get(values, json_array_size(values) - 1));
+    return last ? setting_expand(target, last) : NULL;
+}
+
+bool profile_flag_number(const struct hook_target *target, const json_t *arguments,
+                         const json_t *flags, int *ret_number)
+{
+    CLEANUP(free_ptr) char *text = profile_flag_value(target, arguments, flags);
+
+    return text && text_to_int(text, ret_number) == 0;
+}
+
+/* Those of the file follow the model, and come before the flags: the last value counts. */
 json_t *profile_arguments(const json_t *profile, const struct hook_target *target)
 {
     json_auto_t *commands = hook_target_commands(target);
+    json_t *arguments = command_line_find(commands, json_object_get(profile, "commands"));
+    const char *first = json_string_value(json_array_get(arguments, 0));
+    const size_t position = first && first[0] != '-';
 
-    return command_line_find(commands, json_object_get(profile, "commands"));
+    for (size_t i = 0; i < json_array_size(target->config); i++)
+        (void)json_array_insert(arguments, position + i, json_array_get(target->config, i));
+    return arguments;
 }
 
 json_t *profile_setting(const json_t *profile, const struct hook_target *target, const char *member)
@@ -143,11 +168,13 @@ static void action_lists_adapt(const json_t *owner, const struct route_style *st
 static void recipe_adapt(json_t *recipe, const struct route_style *style)
 {
     const json_t *methods = json_object_get(recipe, "pause");
+    const json_t *canaries = json_object_get(recipe, "canary");
 
     action_lists_adapt(recipe, style);
     for (size_t i = 0; i < json_array_size(methods); i++)
         action_lists_adapt(json_array_get(methods, i), style);
-    action_adapt(json_object_get(json_object_get(recipe, "canary"), "request"), style);
+    for (size_t i = 0; i < json_array_size(canaries); i++)
+        action_adapt(json_object_get(json_array_get(canaries, i), "request"), style);
 }
 
 /* Some routes answer with success and do nothing, unless the engine has a flag. */
@@ -173,42 +200,33 @@ static json_t *usable_methods(const json_t *methods, const json_t *commands, boo
     return usable;
 }
 
-static bool contains_any(const char *text, const json_t *parts)
+json_t *profile_ranks(const json_t *profile, const struct hook_target *target)
 {
-    for (size_t i = 0; i < json_array_size(parts); i++)
-        if (strstr(text, json_string_value(json_array_get(parts, i))))
-            return true;
-    return false;
+    const json_t *setting = json_object_get(profile, "ranks");
+    json_auto_t *arguments = profile_arguments(profile, target);
+    int count;
+
+    if (!profile_flag_number(target, arguments, json_object_get(setting, "flags"), &count) ||
+        count < 2 || arguments_have_any(arguments, json_object_get(setting, "unlessFlags")))
+        return NULL;
+    return json_build("{si sO* sO*}", "count", count < RANKS_MAXIMUM ? count : RANKS_MAXIMUM,
+                      "header", json_object_get(setting, "header"), "member",
+                      json_object_get(setting, "member"));
 }
 
-int profile_check_arguments(const json_t *profile, const struct hook_target *target,
-                            struct error *error)
+/* Returns a new array. */
+static json_t *canaries_of(const json_t *profile)
 {
-    const json_t *rules = json_object_get(profile, "unsupported");
-    json_auto_t *arguments = rules ? profile_arguments(profile, target) : NULL;
+    json_t *canary = json_deep_copy(json_object_get(profile, "canary"));
 
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        const json_t *rule = json_array_get(rules, i), *only = json_object_get(rule, "only");
-        json_auto_t *values = json_array();
-
-        arguments_append_values(values, arguments, json_object_get(rule, "flags"));
-        for (size_t k = 0; k < json_array_size(values); k++) {
-            const char *value = json_string_value(json_array_get(values, k));
-
-            if ((!only || contains_any(value, only)) &&
-                !contains_any(value, json_object_get(rule, "except")))
-                return error_set(error, "engine-unsupported", 0, "The engine can't be saved: %s",
-                                 json_member_text(rule, "reason"));
-        }
-    }
-    return 0;
+    return json_is_object(canary) ? json_build("[o]", canary) : canary;
 }
 
 json_t *profile_recipe(const json_t *profile, const struct hook_target *target, bool is_fresh)
 {
-    static const char *const copied[] = {"apiKey", "ready", "warmUp", "advice", "canary"};
+    static const char *const copied[] = {"apiKey", "ready", "warmUp", "advice"};
     json_auto_t *commands = hook_target_commands(target);
-    json_auto_t *arguments = command_line_find(commands, json_object_get(profile, "commands"));
+    json_auto_t *arguments = profile_arguments(profile, target);
     json_auto_t *prefix = string_resolve(target, arguments, json_object_get(profile, "pathPrefix"));
     json_auto_t *certificate =
         string_resolve(target, arguments, json_object_get(profile, "certificate"));
@@ -224,6 +242,7 @@ json_t *profile_recipe(const json_t *profile, const struct hook_target *target, 
                         string_resolve(target, arguments, json_object_get(profile, "model")));
     for (size_t i = 0; i < sizeof copied / sizeof *copied; i++)
         json_object_set_new(recipe, copied[i], json_deep_copy(json_object_get(profile, copied[i])));
+    json_object_set_new(recipe, "canary", canaries_of(profile));
     json_array_append(commands, arguments);
     if (methods)
         json_object_set_new(recipe, "pause", usable_methods(methods, commands, is_fresh));

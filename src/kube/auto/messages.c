@@ -44,7 +44,8 @@ bool is_outdated_snapshot(const char *code)
 
 bool is_lost_source(const char *code)
 {
-    return text_equal(code, "source-asleep") || text_equal(code, "canary-differs");
+    return text_equal(code, "source-asleep") || text_equal(code, "canary-differs") ||
+           text_equal(code, "engine-crashed");
 }
 
 void auto_copy_text(char *buffer, size_t size, const char *text)

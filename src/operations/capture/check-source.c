@@ -18,12 +18,15 @@ enum compression capture_shard_compression(const struct capture_request *request
 /* An engine has these connections also if the checkpoint runs no hooks. */
 static uint16_t find_hub_port(const struct capture *capture)
 {
-    struct hooks_options options = capture->request->hooks;
-    json_auto_t *profile = NULL;
-    struct hook_target target;
+    const struct hooks_options *options = &capture->request->hooks;
+    const struct hook_target target = {.pid = capture->source.root,
+                                       .arguments = options->arguments,
+                                       .environment = options->environment};
+    struct engine_choice choice = options->engine;
+    json_auto_t *commands = hook_target_commands(&target), *profile = NULL;
 
-    options.engine.name = options.engine.name ? options.engine.name : ENGINE_AUTO;
-    (void)hooks_find_profile(&options, capture->source.root, &target, &profile, NULL);
+    choice.name = choice.name ? choice.name : ENGINE_AUTO;
+    (void)profile_find(&choice, commands, &profile, NULL);
     return json_object_get(profile, "model") ? hub_port_of(&target) : 0;
 }
 

@@ -18,7 +18,6 @@ static bool needs_hooks(const struct capture_request *request)
 {
     const struct hooks_options *options = &request->hooks;
 
-    /* A member of a group refuses hooks after it has joined, so that the others learn of it. */
     return !request->group && (hooks_are_chosen(options) || options->on_stage);
 }
 
@@ -65,9 +64,12 @@ static int run_hooks_of_source(const struct capture_request *request, struct cap
         r = source_hooks_prepare(series->hooks, error);
     if (r == 0)
         phases_end(&series->phases);
-    if (series->hooks && request->name && error_is(error, "process-gone"))
-        return error_set(error, "workload-ended", 0, "The workload '%s' ended before it was saved",
-                         request->name);
+    if (series->hooks && request->name && error_is(error, "process-gone")) {
+        CLEANUP(free_ptr) char *cause = text_copy(error->message);
+
+        return error_set(error, "workload-ended", 0,
+                         "The workload '%s' ended before it was saved: %s", request->name, cause);
+    }
     return r;
 }
 
@@ -148,7 +150,10 @@ int capture_run(const struct capture_request *request, struct capture_result *re
     int r = 0;
 
     phases_begin(&series.phases, request->reporter);
-    if (needs_hooks(request))
+    if (request->group && hooks_are_chosen(&request->hooks))
+        r = error_set(&failure, "hooks-group", EOPNOTSUPP,
+                      "A member of a group can't be saved with an engine or a profile");
+    else if (needs_hooks(request))
         r = run_hooks_of_source(request, &series, &failure);
     if (r == 0)
         r = run_attempts(request, &series, &result, &failure);

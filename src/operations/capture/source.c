@@ -117,9 +117,6 @@ int capture_lock_source(struct capture *capture, struct error *error)
     const struct capture_series *series = capture->series;
     struct capture_source *source = &capture->source;
 
-    if (capture->request->group && hooks_are_chosen(&capture->request->hooks))
-        return error_set(error, "hooks-group", EOPNOTSUPP,
-                         "A member of a group can't be saved with an engine or a profile");
     if (!series->hooks)
         return capture_source_lock(source, false, error);
     if (source->root != series->root)

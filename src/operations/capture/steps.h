@@ -113,7 +113,7 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
 int capture_check_source(struct capture *capture, struct error *error);
 
 /* Locks the source, or shares the lock of its hooks (source.c). Errors: those of
- * capture_source_lock(), and "hooks-group". */
+ * capture_source_lock(). */
 int capture_lock_source(struct capture *capture, struct error *error);
 
 /* Returns whether CRIU blocks the connections of the tree while it is frozen (dump.c). */

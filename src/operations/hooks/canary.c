@@ -5,10 +5,11 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
+#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "operations/hooks/sequence.h"
 
-enum { EXPECTED_MAXIMUM = 256 << 10, EXCERPT_LENGTH = 100 };
+enum { EXPECTED_MAXIMUM = 256 << 10, EXCERPT_LENGTH = 100, ANSWER_EXCERPT_LENGTH = 300 };
 
 /* The parser has limited the depth. NOLINTNEXTLINE(misc-no-recursion) */
 static bool values_agree(json_t *expected, json_t *actual, double tolerance)
@@ -57,7 +58,7 @@ static double tolerance_at(const json_t *canary, const char *pointer)
     return 0;
 }
 
-static char *excerpt_of(const json_t *value)
+static char *excerpt_of(const json_t *value, int length)
 {
     CLEANUP(free_ptr)
     char *text = value ? json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT | JSON_ENSURE_ASCII |
@@ -66,13 +67,14 @@ static char *excerpt_of(const json_t *value)
 
     if (!text)
         return text_copy("nothing");
-    return text_format("%.*s%s", EXCERPT_LENGTH, text, strlen(text) > EXCERPT_LENGTH ? "..." : "");
+    return text_format("%.*s%s", length, text, strlen(text) > (size_t)length ? "..." : "");
 }
 
 static int report_difference(const char *pointer, const json_t *expected, const json_t *actual,
                              struct error *error)
 {
-    CLEANUP(free_ptr) char *before = excerpt_of(expected), *now = excerpt_of(actual);
+    CLEANUP(free_ptr) char *before = excerpt_of(expected, EXCERPT_LENGTH);
+    CLEANUP(free_ptr) char *now = excerpt_of(actual, EXCERPT_LENGTH);
 
     return error_set(error, "canary-differs", 0,
                      "It answers the canary with %s%s%.100s, but answered %s before the checkpoint",
@@ -109,12 +111,59 @@ static json_t *pointers_of(const json_t *canary)
     return pointers;
 }
 
+/* The parser has limited the depth. NOLINTNEXTLINE(misc-no-recursion) */
+static void count_numbers(const json_t *value, size_t *numbers, size_t *nulls)
+{
+    *numbers += json_is_number(value);
+    *nulls += json_is_null(value);
+    for (size_t i = 0; i < json_array_size(value); i++)
+        count_numbers(json_array_get(value, i), numbers, nulls);
+}
+
+/* JSON has no NaN, so some engines write null instead. One null in place of all numbers may mean
+ * that the engine does not offer them. */
+static int check_numbers(const json_t *canary, json_t *answer, struct error *error)
+{
+    const json_t *near = json_object_get(canary, "near");
+    CLEANUP(free_ptr) char *shown = NULL;
+    size_t numbers = 0, nulls = 0;
+    bool has_array = false;
+
+    for (size_t i = 0; i < json_array_size(near); i++) {
+        const json_t *value = hook_answer_at(answer, json_string_value(json_array_get(near, i)));
+
+        count_numbers(value, &numbers, &nulls);
+        has_array |= json_is_array(value);
+    }
+    if (numbers > 0 || nulls == 0 || (nulls == 1 && !has_array))
+        return 0;
+    shown = excerpt_of(answer, ANSWER_EXCERPT_LENGTH);
+    return error_set(error, "canary-failed", 0,
+                     "The source answers the canary with null instead of numbers, as engines do "
+                     "that compute NaN, at %.100s: %s",
+                     json_string_value(json_array_get(near, 0)), shown);
+}
+
+static int report_no_value(const json_t *pointers, const json_t *answer, struct error *error)
+{
+    CLEANUP(free_ptr) char *shown = excerpt_of(answer, ANSWER_EXCERPT_LENGTH);
+
+    return error_set(error, "canary-failed", 0,
+                     "The answers to the canary have no value to compare, such as '%.100s': %s",
+                     json_string_value(json_array_get(pointers, 0)), shown);
+}
+
 int canary_expect(const json_t *canary, json_t *first, json_t *second, json_t **ret_expected,
                   struct error *error)
 {
     json_auto_t *pointers = pointers_of(canary), *values = json_object();
     bool exact = true;
+    int r = check_numbers(canary, first, error);
 
+    if (r == 0)
+        r = check_numbers(canary, second, error);
+    if (r < 0)
+        return r;
     for (size_t i = 0; i < json_array_size(pointers); i++) {
         const char *pointer = json_string_value(json_array_get(pointers, i));
         json_t *earlier = hook_answer_at(first, pointer), *later = hook_answer_at(second, pointer);
@@ -127,13 +176,38 @@ int canary_expect(const json_t *canary, json_t *first, json_t *second, json_t **
             (void)json_object_set(values, pointer, later);
     }
     if (json_object_size(values) == 0)
-        return error_set(error, "canary-failed", 0,
-                         "The answers to the canary have no value to compare, such as '%.100s'",
-                         json_string_value(json_array_get(pointers, 0)));
+        return report_no_value(pointers, second, error);
     if (json_dumpb(values, NULL, 0, JSON_COMPACT) > EXPECTED_MAXIMUM)
         return error_set(error, "canary-failed", 0,
                          "The values in the answer to the canary have more than %d KiB",
                          EXPECTED_MAXIMUM >> 10);
     *ret_expected = json_build("{sb sO}", "exact", (int)exact, "values", values);
     return 0;
+}
+
+unsigned canary_rank_count(const json_t *ranks)
+{
+    return ranks ? (unsigned)json_integer_value(json_object_get(ranks, "count")) : 1;
+}
+
+json_t *canary_request_new(const json_t *canary, const json_t *ranks, unsigned rank)
+{
+    const char *header = json_member_text(ranks, "header");
+    const char *member = json_member_text(ranks, "member");
+    json_t *request = json_deep_copy(json_object_get(canary, "request"));
+    json_t *http = json_object_get(request, "http");
+
+    if (*header && !json_object_get(http, "headers"))
+        (void)json_object_set_new(http, "headers", json_object());
+    if (*header)
+        (void)json_object_set_new(json_object_get(http, "headers"), header,
+                                  json_sprintf("%u", rank));
+    if (*member)
+        (void)json_object_set_new(json_object_get(http, "body"), member, json_integer(rank));
+    return request;
+}
+
+int canary_name_rank(const json_t *ranks, unsigned rank, int result, struct error *error)
+{
+    return ranks && result < 0 ? error_wrap(error, result, "Data-parallel rank %u", rank) : result;
 }

@@ -19,12 +19,12 @@ static int wake_copy(struct hook_sequence *sequence, const json_t *actions, stru
 }
 
 static int ask_copy(struct hook_sequence *sequence, const struct hooks_record *record,
-                    struct error *error)
+                    unsigned rank, struct error *error)
 {
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     const json_t *canary = json_object_get(record->recipe, "canary");
-    json_auto_t *answer = NULL;
-    int r = hook_sequence_ask(sequence, json_object_get(canary, "request"), &answer, &failure);
+    json_auto_t *request = canary_request_new(canary, record->ranks, rank), *answer = NULL;
+    int r = hook_sequence_ask(sequence, request, &answer, &failure);
 
     if (r == 0) {
         r = canary_compare(canary, record->expected, answer, error);
@@ -44,8 +44,10 @@ int copy_hooks_run(const struct hooks_record *record, const struct hooks_options
     struct hook_sequence sequence =
         hook_sequence_new(options, pid, record->recipe, phases->reporter);
     const json_t *wake = json_object_get(record->method, "wake");
+    json_auto_t *config = hook_config_read(record->config, &sequence.target, phases->reporter);
     int r = fault_point("hooks-copy-runs", error);
 
+    sequence.target.config = config;
     (void)json_object_update(sequence.kept, (json_t *)(uintptr_t)record->kept);
     if (r == 0 && json_array_size(wake) > 0) {
         phases_next(phases, "wake");
@@ -58,5 +60,7 @@ int copy_hooks_run(const struct hooks_record *record, const struct hooks_options
         return r;
     phases_next(phases, "canary");
     hook_sequence_use_key(&sequence, NULL);
-    return ask_copy(&sequence, record, error);
+    for (unsigned rank = 0; r == 0 && rank < canary_rank_count(record->ranks); rank++)
+        r = canary_name_rank(record->ranks, rank, ask_copy(&sequence, record, rank, error), error);
+    return r;
 }

@@ -9,6 +9,7 @@
 #include "base/basic/json-shape.h"
 #include "base/basic/secret.h"
 #include "data/format/manifest.h"
+#include "host/engine/profile-check.h"
 #include "operations/hooks/sequence.h"
 
 enum { ARGUMENT_MAXIMUM = 1 << 20 };
@@ -75,9 +76,11 @@ static int check_recorded_request(const json_t *action, struct error *error)
 int hooks_record_check_secrets(const json_t *recipe, struct error *error)
 {
     const json_t *methods = json_object_get(recipe, "pause");
-    int r = check_recorded_request(json_object_get(json_object_get(recipe, "canary"), "request"),
-                                   error);
+    const json_t *canaries = json_object_get(recipe, "canary");
+    int r = 0;
 
+    for (size_t i = 0; r == 0 && i < json_array_size(canaries); i++)
+        r = check_recorded_request(json_object_get(json_array_get(canaries, i), "request"), error);
     for (size_t i = 0; i < json_array_size(methods); i++) {
         const json_t *wake = json_object_get(json_array_get(methods, i), "wake");
 
@@ -119,6 +122,22 @@ static void hide_secrets_of_actions(const json_t *actions)
     }
 }
 
+/* No restore needs `missingTexts`, and earlier releases refuse a recipe with an unknown member. */
+static void drop_missing_texts(const json_t *recipe, const json_t *method)
+{
+    static const char *const lists[] = {"ready", "warmUp", "prepare", "wake", "wakeSource"};
+
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
+        const json_t *own = json_object_get(recipe, lists[i]);
+        const json_t *actions = own ? own : json_object_get(method, lists[i]);
+
+        for (size_t k = 0; k < json_array_size(actions); k++)
+            (void)json_object_del(json_array_get(actions, k), "missingTexts");
+    }
+    (void)json_object_del(json_object_get(json_object_get(recipe, "canary"), "request"),
+                          "missingTexts");
+}
+
 static json_t *recipe_as_used(const struct hooks_record *record)
 {
     json_t *recipe = json_deep_copy(record->recipe), *method = json_deep_copy(record->method);
@@ -131,6 +150,7 @@ static json_t *recipe_as_used(const struct hooks_record *record)
         (void)json_object_set_new(
             recipe, "model",
             argument_without_secret(NULL, json_string_value(json_object_get(recipe, "model"))));
+    drop_missing_texts(recipe, method);
     (void)json_object_del(recipe, "advice");
     (void)json_object_del(recipe, "pause");
     if (method)
@@ -143,9 +163,11 @@ static json_t *recipe_as_used(const struct hooks_record *record)
 int hooks_record_write(const struct hooks_record *record, json_t **ret_member, struct error *error)
 {
     const bool asleep = json_array_size(json_object_get(record->method, "wake")) > 0;
-    json_auto_t *member = json_build(
-        "{so sb so* so*}", "recipe", recipe_as_used(record), MANIFEST_HOOKS_ASLEEP, (int)asleep,
-        "kept", json_deep_copy(record->kept), "answer", json_deep_copy(record->expected));
+    json_auto_t *member =
+        json_build("{so sb so* so* so* so*}", "recipe", recipe_as_used(record),
+                   MANIFEST_HOOKS_ASLEEP, (int)asleep, "kept", json_deep_copy(record->kept),
+                   "answer", json_deep_copy(record->expected), "ranks",
+                   json_deep_copy(record->ranks), "config", json_deep_copy(record->config));
     CLEANUP(free_ptr) char *text = json_dumps(member, JSON_COMPACT);
 
     if (!text || json_shape(text, strlen(text), MANIFEST_DEPTH_MAXIMUM - 1,
@@ -170,17 +192,30 @@ static bool are_kept_values(json_t *kept)
     return !kept || (json_is_object(kept) && json_object_size(kept) <= KEPT_VALUES_MAXIMUM);
 }
 
+static bool are_valid_ranks(const json_t *ranks)
+{
+    const json_int_t count = json_integer_value(json_object_get(ranks, "count"));
+
+    return !ranks || (count >= 1 && count <= RANKS_MAXIMUM);
+}
+
 /* Returns the name of the first part beside the recipe that is not valid, or NULL. */
 static const char *find_invalid_part(const json_t *member)
 {
     const json_t *recipe = json_object_get(member, "recipe");
     const json_t *answer = json_object_get(member, "answer");
+    const json_t *config = json_object_get(member, "config");
+    const json_t *canary = json_object_get(recipe, "canary");
 
     if (!json_is_object(recipe) || json_array_size(json_object_get(recipe, "pause")) > 1)
         return "recipe";
     if (!are_kept_values(json_object_get(member, "kept")))
         return "kept";
-    if (!answer != !json_object_get(recipe, "canary"))
+    if (!are_valid_ranks(json_object_get(member, "ranks")))
+        return "ranks";
+    if (config && profile_check(config, NULL) < 0)
+        return "config";
+    if (!answer != !canary || json_is_array(canary))
         return "answer";
     if (answer && (!json_is_boolean(json_object_get(answer, "exact")) ||
                    json_object_size(json_object_get(answer, "values")) == 0))
@@ -205,6 +240,8 @@ int hooks_record_read(const json_t *member, struct hooks_record *ret_record, str
         .method = json_array_get(json_object_get(recipe, "pause"), 0),
         .kept = json_object_get(member, "kept"),
         .expected = json_object_get(member, "answer"),
+        .ranks = json_object_get(member, "ranks"),
+        .config = json_object_get(member, "config"),
     };
     return 0;
 }

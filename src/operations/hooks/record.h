@@ -12,6 +12,8 @@ struct hooks_record {
     const json_t *method;   /* the one of the recipe's `pause` with which the source was prepared */
     const json_t *kept;     /* as in struct hook_sequence */
     const json_t *expected; /* operations/hooks/canary.h */
+    const json_t *ranks;    /* as from profile_ranks() */
+    const json_t *config;   /* for config_file_read(), if the key is in that file */
 };
 
 /* Checks that a restore can use the recipe although no secret is recorded. "hook-secret" */

@@ -6,6 +6,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
+#include "host/engine/config-file.h"
 
 enum { FILLED_TEXT_MAXIMUM = 16 << 20 };
 
@@ -190,6 +191,21 @@ void hook_sequence_note_unprepared(const struct hook_sequence *sequence, const c
                    "memory%s%s [prepare-missing]",
                    reason ? " (" : "", reason ? reason : "", reason ? ")" : "", *advice ? ". " : "",
                    advice);
+}
+
+json_t *hook_config_read(const json_t *profile, const struct hook_target *target,
+                         struct reporter *reporter)
+{
+    CLEANUP(error_done) struct error failure = ERROR_INIT;
+    json_t *config = NULL;
+
+    if (config_file_read(profile, target, &config, &failure) < 0 &&
+        !hook_error_is_interruption(&failure) && !error_is(&failure, "process-gone"))
+        reporter_notef(reporter,
+                       "Only the engine's flags count, not its configuration file: %s "
+                       "[engine-config]",
+                       failure.message);
+    return config;
 }
 
 int hook_sequence_run(struct hook_sequence *sequence, const json_t *actions, size_t first,

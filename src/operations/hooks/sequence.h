@@ -52,3 +52,8 @@ bool hook_failure_is_excused(const json_t *action, const struct error *failure);
 
 /* Notes that no method of `pause` applies. `reason`: the failure of the first one, or NULL. */
 void hook_sequence_note_unprepared(const struct hook_sequence *sequence, const char *reason);
+
+/* As config_file_read(), but a file that can't be read is a note: the engine may have had another
+ * one, or may not need it any more. `profile` and `reporter` may be NULL. */
+json_t *hook_config_read(const json_t *profile, const struct hook_target *target,
+                         struct reporter *reporter);

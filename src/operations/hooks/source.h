@@ -17,7 +17,7 @@ struct source_hooks;
 bool hooks_are_chosen(const struct hooks_options *options);
 
 /* Finds the profile of the workload with this first process, as profile_find() does. The target
- * borrows from the options. */
+ * has the engine's configuration file, and borrows from the options and the profile. */
 int hooks_find_profile(const struct hooks_options *options, pid_t pid,
                        struct hook_target *ret_target, json_t **ret_profile, struct error *error);
 
@@ -27,7 +27,7 @@ struct source_hooks *source_hooks_new(const struct hooks_options *options, pid_t
                                       struct phases *phases);
 
 /* The steps before a checkpoint, in this order. Errors: those of profile_find() and of
- * hook_action_run(), "engine-unsupported", "hook-secret" and "canary-failed". */
+ * hook_action_run(), "engine-unsupported", "engine-crashed", "hook-secret" and "canary-failed". */
 int source_hooks_await_ready(struct source_hooks *hooks, struct error *error);
 int source_hooks_warm_up(struct source_hooks *hooks, struct error *error);
 int source_hooks_ask_canary(struct source_hooks *hooks, struct error *error);
@@ -42,8 +42,8 @@ void source_hooks_begin_wake(struct source_hooks *hooks);
 /* Whether that was called: then the source is not prepared any more. */
 bool source_hooks_wake_has_begun(const struct source_hooks *hooks);
 
-/* Waits until the source is awake. Errors: "source-asleep", "canary-differs"; "process-gone" if it
- * has ended. */
+/* Waits until the source is awake. Errors: "source-asleep", "engine-crashed", "canary-differs";
+ * "process-gone" if it has ended. */
 int source_hooks_wake(struct source_hooks *hooks, struct error *error);
 
 /* Without source_hooks_wake(), the source must have ended. `hooks` may be NULL. */

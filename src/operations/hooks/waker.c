@@ -24,7 +24,9 @@
 #include "base/basic/text.h"
 #include "base/proc/ending.h"
 #include "base/proc/tree.h"
+#include "host/engine/unsupported.h"
 #include "operations/hooks/canary.h"
+#include "operations/hooks/crash.h"
 
 enum { ORDER_PREPARE = 'p', ORDER_WAKE = 'w', NO_METHOD = -1 };
 
@@ -123,6 +125,7 @@ static int prepare_source(struct waker_process *self, struct error *error)
     for (size_t i = 0; i < json_array_size(plan->methods); i++) {
         const json_t *actions = json_object_get(json_array_get(plan->methods, i), "prepare");
         const json_t *first = json_array_get(actions, 0);
+        CLEANUP(free_ptr) char *answer = NULL;
         int r;
 
         set_method(self, (int)i);
@@ -133,9 +136,13 @@ static int prepare_source(struct waker_process *self, struct error *error)
             set_method(self, NO_METHOD);
         if (!error_is(error, "hook-missing"))
             return self->waker.method ? continue_prepare(self, actions, r, error) : r;
-        if (!reason)
-            reason = text_copy(error->message);
+        answer = text_copy(error->message);
         error_done(error);
+        r = profile_check_refusal(plan->profile, answer, error);
+        if (r < 0)
+            return r;
+        if (!reason)
+            reason = STEAL_PTR(answer);
     }
     hook_sequence_note_unprepared(plan->sequence, reason);
     return 0;
@@ -269,12 +276,19 @@ int waker_recover(struct hook_sequence *sequence, const json_t *methods, struct 
 static int ask_source_canary(struct waker_process *self, bool has_woken, struct error *error)
 {
     const struct waker_plan *plan = &self->waker.plan;
-    json_auto_t *request = json_deep_copy(json_object_get(plan->canary, "request"));
+    int r = 0;
 
-    if (self->broken && !has_woken)
-        (void)json_object_set_new(request, "timeoutSeconds", json_integer(BROKEN_CANARY_SECONDS));
     hook_sequence_use_key(plan->sequence, NULL);
-    return ask_repeatedly(self, request, plan->expected, error);
+    for (unsigned rank = 0; r == 0 && rank < canary_rank_count(plan->ranks); rank++) {
+        json_auto_t *request = canary_request_new(plan->canary, plan->ranks, rank);
+
+        if (self->broken && !has_woken)
+            (void)json_object_set_new(request, "timeoutSeconds",
+                                      json_integer(BROKEN_CANARY_SECONDS));
+        r = ask_repeatedly(self, request, plan->expected, error);
+        r = canary_name_rank(plan->ranks, rank, r, error);
+    }
+    return r;
 }
 
 /* Other requests may run beside the canary and change its roundings, unless the source is gated. */
@@ -291,6 +305,19 @@ static int report_wrong_source(const struct waker_process *self, const struct er
         "The source is not as before, so check it or start it again: %s [canary-differs]",
         difference->message);
     return 0;
+}
+
+static int report_failed_wake(const struct waker_process *self, int result, struct error *failure,
+                              struct error *error)
+{
+    (void)crash_explain(self->waker.plan.processes, result, failure);
+    if (error_is(failure, "process-gone"))
+        return error_set(error, "engine-crashed", 0, "The engine has crashed: %s",
+                         failure->message);
+    if (error_is(failure, "engine-crashed"))
+        return error_set(error, failure->code, 0, "%s", failure->message);
+    return error_set(error, "source-asleep", 0, "The source could not be woken: %s",
+                     failure->message);
 }
 
 static int wake_source(struct waker_process *self, struct error *error)
@@ -313,9 +340,7 @@ static int wake_source(struct waker_process *self, struct error *error)
     set_method(self, NO_METHOD);
     if (error_is(&failure, "canary-differs"))
         return report_wrong_source(self, &failure, error);
-    return r == 0 ? 0
-                  : error_set(error, "source-asleep", 0, "The source could not be woken: %s",
-                              failure.message);
+    return r == 0 ? 0 : report_failed_wake(self, r, &failure, error);
 }
 
 /* Other children of the owner may have a copy of its socket, so its end is watched, too. */

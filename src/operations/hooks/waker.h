@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/basic/leaf.h"
+#include "base/proc/tree.h"
 #include "operations/hooks/sequence.h"
 
 /* Everything is borrowed. */
@@ -14,9 +15,12 @@ struct waker_plan {
     const struct hooks_options *options;
     struct hook_sequence *sequence; /* its values and notes come back from the waker */
     const json_t *methods;          /* `pause` of the recipe, or NULL */
-    const json_t *canary;           /* that of the recipe, or NULL */
-    const json_t *expected;         /* from its answers before the prepare, or NULL */
-    int lock;                       /* keeps other checkpoints away until the source is awake */
+    const json_t *profile;          /* of the recipe, or NULL */
+    const json_t *canary;           /* the one of the recipe that the source answers, or NULL */
+    const json_t *ranks;            /* as from profile_ranks() */
+    const struct process_tree *processes; /* as for crash_explain() */
+    const json_t *expected;               /* from its answers before the prepare, or NULL */
+    int lock; /* keeps other checkpoints away until the source is awake */
 };
 
 struct waker {
@@ -35,15 +39,15 @@ struct waker {
 int waker_start(struct waker *waker, const struct waker_plan *plan, struct error *error);
 
 /* Runs the prepare of the first method whose routes the source has, which becomes `method`. A
- * signal does not interrupt it. Errors: those of hook_action_run(). */
+ * signal does not interrupt it. Errors: "engine-unsupported", and those of hook_action_run(). */
 int waker_prepare(struct waker *waker, struct error *error);
 
 /* Returns at once. */
 void waker_begin_wake(struct waker *waker);
 
 /* Waits until the source is awake. Errors: "process-gone" if it has ended before the wake, else
- * "source-asleep", or "canary-differs" for one that is gated. If it is still stopped, the waker
- * stays until it continues. */
+ * "engine-crashed", "source-asleep", or "canary-differs" for one that is gated. If it is still
+ * stopped, the waker stays until it continues. */
 int waker_finish(struct waker *waker, struct error *error);
 
 /* Ends the waker of a source that has ended. */

@@ -10,9 +10,11 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
+#include "host/engine/config-file.h"
 #include "host/engine/model-paths.h"
 #include "host/engine/profile-check.h"
 #include "host/engine/profile.h"
+#include "host/engine/unsupported.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
@@ -171,7 +173,7 @@ static void test_requests_follow_certificate_and_prefix(void **state)
 #define REQUESTS(http)                                                                          \
     "`warmUp`: [{`http`: {`path`: `/b`, `port`: 1}}, {`http`: {`path`: `/c`, `socket`: `@s`}}," \
     "           {`file`: {`path`: `/d`}}, {`http`: " http "}],"                                 \
-    "`ready`: [{`http`: " http "}], `canary`: {`request`: {`http`: " http "}},"                 \
+    "`ready`: [{`http`: " http "}], `canary`: [{`request`: {`http`: " http "}}],"               \
     "`pause`: [{}, {`prepare`: [{`http`: " http "}], `wake`: [{`http`: " http "}],"             \
     "               `wakeSource`: [{`http`: " http "}]}]}"
     static const char own[] =
@@ -448,6 +450,82 @@ static void test_only_local_kv_connectors_are_saved(void **state)
     }
 }
 
+/* Returns -1 for an engine that is refused, or else how many ranks are asked. */
+static int ranks_asked(const char *own, const char *line, const char *file)
+{
+    CLEANUP(free_ptr) char *command = text_format("[`sh`, `-c`, `%s`]", line);
+    json_auto_t *profile = profile_for(ENGINE_AUTO, own, command), *arguments = parse(command);
+    struct hook_target target = {.arguments = arguments};
+    json_auto_t *given = profile_arguments(profile, &target), *config = NULL, *ranks = NULL;
+
+    assert_int_equal(config_file_parse(file, given, &config, NULL), 0);
+    target.config = config;
+    if (profile_check_arguments(profile, &target, NULL) < 0)
+        return -1;
+    ranks = profile_ranks(profile, &target);
+    return ranks ? (int)json_integer_value(json_object_get(ranks, "count")) : 1;
+}
+
+static void test_only_whole_engines_are_saved(void **state)
+{
+    static const char mutual[] = "vllm serve m --ssl-certfile a --ssl-cert-reqs 2";
+    static const struct {
+        const char *line, *file;
+        int ranks;
+    } cases[] = {
+        {"vllm serve m --nnodes 1 -tp 8", "", 1},
+        {"vllm serve m -n 2", "", -1},
+        {"vllm serve m --nnodes=16", "", -1},
+        {"vllm serve m --headless", "", -1},
+        {"sglang serve m --nnodes 2", "", -1},
+        {"vllm serve m -dp 4 -dpl 2", "", -1},
+        {"vllm serve m -dp 4 -dpl 4 -dpr 0 -dph", "", 4},
+        {"vllm serve m -dp 2 -dpn 0", "", -1},
+        {"vllm serve m -dp 1 -dpn 0", "", 1},
+        {"vllm serve m -dp 2 -dpl 2 -dpm", "", 1},
+        {"vllm serve m --data_parallel_size=2", "", 2},
+        {"vllm serve m", "headless: true", -1},
+        {"vllm serve m", "headless: no", 1},
+        {"vllm serve m -n 1 -dp 2", "{nnodes: 2, data-parallel-size: 8}", 2},
+        {"vllm serve m --kv-transfer-config OffloadingConnector", "kv-transfer-config: {a: b}", 1},
+        {"vllm serve m", "kv-transfer-config: {kv_connector: OffloadingConnector}", 1},
+        {"vllm serve m --ssl-certfile a --ssl-cert-reqs 1", "", 1},
+        {"vllm serve m --ssl-cert-reqs 2", "", 1},
+        {mutual, "", -1},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++)
+        if (ranks_asked(NULL, cases[i].line, cases[i].file) != cases[i].ranks)
+            fail_msg("%s with \"%s\"", cases[i].line, cases[i].file);
+    assert_int_equal(ranks_asked("{`ready`: [{`exec`: {`command`: [`ask`]}}]}", mutual, ""), 1);
+}
+
+static void test_a_configuration_file_stands_for_flags(void **state)
+{
+    static const char *const cases[][2] = {
+        {"# nothing\n", "[]"},
+        {"\xef\xbb\xbfport: 80\r\napi_key: 'a b'\r\n", "[`--port`, `80`, `--api-key`, `a b`]"},
+        {"---\na: yes\nb: false\nc: []\nd:\ne: [1, x]", "[`--a`, `--e`, `1`, `x`]"},
+        {"a:\n  b_c: {d: true}", "[`--a`, `{\\`b_c\\`: {\\`d\\`: true}}`]"},
+        {"port: 1\nport: 2", "[`--port`, `2`]"},
+        {"given-flag: [1, 2]", "[]"},
+        {"- port", NULL},
+        {"a: 1\n---\nb: 2", NULL},
+        {"a: [", NULL},
+    };
+    json_auto_t *given = parse("[`--given_flag=3`]");
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        json_auto_t *seen = NULL, *expected = cases[i][1] ? parse(cases[i][1]) : NULL;
+        int r = config_file_parse(cases[i][0], given, &seen, NULL);
+
+        if (expected ? !json_equal(seen, expected) : r == 0)
+            fail_msg("%s gives %s", cases[i][0], json_dumps(seen, 0));
+    }
+}
+
 static void test_quotes_and_small_letters_are_read(void **state)
 {
     json_auto_t *recipe = recipe_for(
@@ -457,9 +535,9 @@ static void test_quotes_and_small_letters_are_read(void **state)
         " `body`: {`port`: `1`, `method`: `a`}}}}}",
         "[]", "[]");
     json_auto_t *expected =
-        parse("{`engine`: `custom`, `port`: 80, `canary`: {`tolerance`: 0.5, `request`: {"
+        parse("{`engine`: `custom`, `port`: 80, `canary`: [{`tolerance`: 0.5, `request`: {"
               "`timeoutSeconds`: 3, `statuses`: [200, `3xx`], `http`: {`method`: `POST`, `scheme`:"
-              " `https`, `path`: `/1`, `body`: {`port`: `1`, `method`: `a`}}}}}");
+              " `https`, `path`: `/1`, `body`: {`port`: `1`, `method`: `a`}}}}]}");
 
     (void)state;
     assert_true(json_equal(recipe, expected));
@@ -484,6 +562,8 @@ int main(void)
         cmocka_unit_test(test_a_fresh_engine_is_not_put_to_sleep),
         cmocka_unit_test(test_infiniband_is_off_only_on_one_machine),
         cmocka_unit_test(test_only_local_kv_connectors_are_saved),
+        cmocka_unit_test(test_only_whole_engines_are_saved),
+        cmocka_unit_test(test_a_configuration_file_stands_for_flags),
         cmocka_unit_test(test_quotes_and_small_letters_are_read),
         cmocka_unit_test(test_mistakes_are_named),
         cmocka_unit_test(test_a_recipe_is_no_profile),

@@ -108,6 +108,27 @@ static void a_canary_needs_a_value(void **state)
     assert_string_equal(error.code, "canary-failed");
 }
 
+static void null_instead_of_numbers_is_nan(void **state)
+{
+    static const struct {
+        const char *answer;
+        bool is_sound;
+    } cases[] = {{"{'text': '', 'numbers': [null]}", false},
+                 {"{'text': '', 'numbers': [[null], [null]]}", false},
+                 {"{'text': '', 'numbers': [null, -1.5]}", true},
+                 {"{'text': '', 'numbers': []}", true},
+                 {"{'text': '', 'numbers': null}", true}};
+    json_auto_t *canary = json_of(CANARY);
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        json_auto_t *answer = json_of(cases[i].answer), *expected = NULL;
+
+        assert_int_equal(canary_expect(canary, answer, answer, &expected, NULL) == 0,
+                         cases[i].is_sound);
+    }
+}
+
 static void records_hide_secrets(void **state)
 {
     json_auto_t *recipe = json_of(
@@ -137,7 +158,7 @@ static void records_hide_secrets(void **state)
 
 static void restores_need_no_secret_query(void **state)
 {
-    json_auto_t *plain = json_of("{'canary': {'request': {'http': {'path': '/?max_tokens=4'}}}}");
+    json_auto_t *plain = json_of("{'canary': [{'request': {'http': {'path': '/?max_tokens=4'}}}]}");
     json_auto_t *secret = json_of("{'pause': [{'wake': [{'http': {'path': '/?token=hush'}}]}]}");
     CLEANUP(error_done) struct error error = ERROR_INIT;
 
@@ -166,6 +187,10 @@ static void invalid_records_are_refused(void **state)
         "null",
         "{}",
         "{'recipe': {'engine': 'a'}, 'kept': []}",
+        "{'recipe': {'engine': 'a'}, 'ranks': {'count': 0}}",
+        "{'recipe': {'engine': 'a'}, 'config': {'commands': [1]}}",
+        ("{'recipe': {'engine': 'a', 'canary': [{'request': " REQUEST "}]},"
+         " 'answer': {'exact': true, 'values': {'': 1}}}"),
         "{'recipe': {'engine': 'a'}, 'kept': {'model': 1}}",
         "{'recipe': {'engine': 'a'}, 'answer': {'exact': true, 'values': {'': 1}}}",
         ("{'recipe': {'engine': 'a', 'canary': {'request': " REQUEST "}}}"),
@@ -195,6 +220,7 @@ int main(void)
         cmocka_unit_test(copies_answer_like_their_source),
         cmocka_unit_test(varying_answers_leave_their_form),
         cmocka_unit_test(a_canary_needs_a_value),
+        cmocka_unit_test(null_instead_of_numbers_is_nan),
         cmocka_unit_test(records_hide_secrets),
         cmocka_unit_test(restores_need_no_secret_query),
         cmocka_unit_test(records_fit_into_a_manifest),

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "host/engine/unsupported.h"
+
+#include <string.h>
+
+#include "base/basic/json-member.h"
+#include "host/engine/command-line.h"
+#include "host/engine/profile.h"
+
+static bool contains_any(const char *text, const json_t *parts)
+{
+    for (size_t i = 0; i < json_array_size(parts); i++)
+        if (strstr(text, json_string_value(json_array_get(parts, i))))
+            return true;
+    return false;
+}
+
+static bool rule_covers_text(const json_t *rule, const char *text)
+{
+    const json_t *only = json_object_get(rule, "only");
+
+    return (!only || contains_any(text, only)) &&
+           !contains_any(text, json_object_get(rule, "except"));
+}
+
+static bool exceeds_limit(const json_t *rule, const struct hook_target *target,
+                          const json_t *arguments)
+{
+    const json_t *above = json_object_get(rule, "above");
+    int number, limit = (int)json_integer_value(above);
+
+    if (json_is_object(above) &&
+        !profile_flag_number(target, arguments, json_object_get(above, "flags"), &limit))
+        return false;
+    return profile_flag_number(target, arguments, json_object_get(rule, "flags"), &number) &&
+           number > limit;
+}
+
+static bool rule_covers_arguments(const json_t *rule, const struct hook_target *target,
+                                  const json_t *arguments)
+{
+    const json_t *flags = json_object_get(rule, "flags"), *with = json_object_get(rule, "with");
+    json_auto_t *values = json_array();
+
+    if (with && !arguments_have_any(arguments, with))
+        return false;
+    if (json_object_get(rule, "above"))
+        return exceeds_limit(rule, target, arguments);
+    if (!json_object_get(rule, "only") && !json_object_get(rule, "except"))
+        return arguments_have_any(arguments, flags);
+    arguments_append_values(values, arguments, flags);
+    for (size_t i = 0; i < json_array_size(values); i++)
+        if (rule_covers_text(rule, json_string_value(json_array_get(values, i))))
+            return true;
+    return false;
+}
+
+/* A command, or a request to another server of the workload, may still get through. */
+static int check_client_certificate(const json_t *profile, const struct hook_target *target,
+                                    struct error *error)
+{
+    const json_t *ready = json_object_get(profile, "ready");
+    json_auto_t *wanted = profile_setting(profile, target, "clientCertificate");
+    json_auto_t *own = wanted ? profile_setting(profile, target, "certificate") : NULL;
+
+    for (size_t i = 0; own && i < json_array_size(ready); i++) {
+        const json_t *http = json_object_get(json_array_get(ready, i), "http");
+
+        if (http && !json_object_get(http, "port") && !json_object_get(http, "socket"))
+            return error_set(error, "engine-unsupported", 0,
+                             "The engine can't be saved: it wants a certificate from each client, "
+                             "and hooks have no client certificate");
+    }
+    return 0;
+}
+
+int profile_check_arguments(const json_t *profile, const struct hook_target *target,
+                            struct error *error)
+{
+    const json_t *rules = json_object_get(profile, "unsupported");
+    json_auto_t *arguments = rules ? profile_arguments(profile, target) : NULL;
+
+    for (size_t i = 0; i < json_array_size(rules); i++) {
+        const json_t *rule = json_array_get(rules, i);
+
+        if (rule_covers_arguments(rule, target, arguments))
+            return error_set(error, "engine-unsupported", 0, "The engine can't be saved: %s",
+                             json_member_text(rule, "reason"));
+    }
+    return profile ? check_client_certificate(profile, target, error) : 0;
+}
+
+int profile_check_refusal(const json_t *profile, const char *message, struct error *error)
+{
+    const json_t *rules = json_object_get(profile, "unsupported");
+
+    for (size_t i = 0; i < json_array_size(rules); i++) {
+        const json_t *rule = json_array_get(rules, i);
+        const char *refusal = json_member_text(rule, "refusal");
+
+        if (*refusal && strstr(message, refusal) && rule_covers_text(rule, message))
+            return error_set(error, "engine-unsupported", 0, "The engine can't be saved: %s. %s",
+                             json_member_text(rule, "reason"), message);
+    }
+    return 0;
+}
