@@ -94,12 +94,14 @@ def test_any_umask(product, masks):
 
 
 def test_a_workload_that_a_release_has_started_with_another_umask(product):
-    """The releases gave their own programs the mode that the umask of `run` left."""
+    """The releases gave their own files the mode that the umask of `run` left."""
     source = product.run("w", [], SLEEP)
     source.wait_ready()
     os.chmod(f"/proc/{source.pid}/root/run/stasis/root", 0o750)
+    os.chmod(source.log.path, 0o400)
     product.checkpoint("w")
     product.restore("w")
+    product.restore("w", "--name", "with-a-new-log")
 
 
 def notes_of_copy(product, prefix):

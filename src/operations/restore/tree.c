@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -152,10 +153,12 @@ static int open_workload_files(struct tree_restore *restore, struct error *error
     CLEANUP(close_fd)
     int log = openat(restore->directory, "log",
                      O_WRONLY | O_NONBLOCK | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    struct stat st;
 
-    if (log < 0)
+    if (log < 0 || fstat(log, &st) < 0)
         return error_set(error, "system", errno, "Can't open the log of %s", restore->name);
-    restore->log_start = (long)lseek(log, 0, SEEK_END);
+    restore->log_start = (long)st.st_size;
+    restore->log_mode = st.st_mode & ALLPERMS;
     restore->root_process = snapshot_open_file(restore->common.snapshot, "root-process");
     restore->gpu_library = snapshot_open_file(restore->common.snapshot, "gpu-library");
     return 0;
@@ -176,11 +179,20 @@ static int load_shared_memory(struct tree_restore *restore, struct error *error)
                             : shared_memory_load(common->snapshot, restore->shm, error);
 }
 
+/* Earlier releases have created these files with the umask of their caller, and the log may be
+ * another one than the source's. */
+static int expect_supervisor_files(const struct tree_restore *restore, struct error *error)
+{
+    const struct criu_file_mode files[] = {{SUPERVISOR_ROOT_PROCESS, 0755},
+                                           {SUPERVISOR_GPU_LIBRARY, 0755},
+                                           {SUPERVISOR_LOG, restore->log_mode},
+                                           {0}};
+
+    return criu_images_expect_modes(restore->common.images, files, error);
+}
+
 static int prepare_workload(struct tree_restore *restore, struct error *error)
 {
-    /* The supervisors of earlier releases have created these with the umask of their caller. */
-    static const struct criu_file_mode programs[] = {
-        {SUPERVISOR_ROOT_PROCESS, 0755}, {SUPERVISOR_GPU_LIBRARY, 0755}, {0}};
     int r = claim_name(restore, error);
 
     if (r == 0)
@@ -188,7 +200,7 @@ static int prepare_workload(struct tree_restore *restore, struct error *error)
     if (r == 0)
         r = restore_prepare_images(&restore->common, -1, error);
     if (r == 0)
-        r = criu_images_expect_modes(restore->common.images, programs, error);
+        r = expect_supervisor_files(restore, error);
     return r < 0 ? r : restore_keep_labels(&restore->common, error);
 }
 

@@ -18,6 +18,7 @@ struct tree_restore {
     int machine;        /* "/" */
     pid_t root;         /* root of the restored tree, once it runs */
     long log_start;
+    mode_t log_mode;
     /* Programs of the supervisor from the snapshot; -1: not needed. */
     int root_process, gpu_library;
     int shm;         /* filled tmpfs for its own /dev/shm; -1: it gets none, or an empty one */
