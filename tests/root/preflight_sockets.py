@@ -164,6 +164,14 @@ def tcp_outside_kept():
     return tcp_outside()
 
 
+@case("tcp-outside", level="warn", dump="works")
+def tcp_outside_half_closed():
+    """The other process still reads."""
+    pid = tcp_outside()
+    globals()["kept"][1][0].shutdown(socket.SHUT_WR)
+    return pid
+
+
 @case("tcp-outside", level="note", dump="works", options=["tcp-close"])
 def tcp_outside_closed():
     return tcp_outside()

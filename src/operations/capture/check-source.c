@@ -5,6 +5,7 @@
 #include "base/basic/text.h"
 #include "data/store/store.h"
 #include "host/engine/hub-port.h"
+#include "host/state/file-identity.h"
 #include "operations/capture/container.h"
 #include "operations/capture/preflight.h"
 #include "operations/capture/steps.h"
@@ -35,6 +36,7 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
 {
     const struct capture_request *request = capture->request;
     const struct capture_source *source = &capture->source;
+    const struct file_identities_request files = capture_describe_files(capture, -1, NULL);
     struct preflight_request preflight = {
         .root = source->root,
         .main = capture_source_main(source)->pid,
@@ -56,6 +58,8 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .service = request->service,
         .connections = &source->connections,
         .created = &capture->created,
+        .is_saved = files.is_saved,
+        .context = files.context,
         .entered = source->namespace_pid ? capture_criu_location(source).kinds : 0,
         .store = store_staging_directory(request->store),
         .streams = !store_directory(request->store),

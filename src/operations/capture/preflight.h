@@ -37,7 +37,7 @@ struct preflight_request {
     enum tcp_policy tcp;
     bool skip_in_flight;     /* connections that the tree has not accepted yet are dropped */
     uint16_t hub_port;       /* host/engine/hub-port.h; 0: the tree runs no engine */
-    json_t *hub_connections; /* gains the inodes of the idle connections to that port */
+    json_t *hub_connections; /* gains the inodes of idle connections to it, and of ended ones */
     uint64_t ghost_limit; /* maximum size of a deleted file in bytes; 0: CRIU's default of 1 MiB */
     enum compression compression;
     bool rehearsal;   /* a rehearsal needs the memory of the tree a second time */
@@ -51,6 +51,10 @@ struct preflight_request {
     const char *service;      /* systemd starts the tree again under this name; NULL: it does not */
     const struct connections *connections; /* of the tree; NULL: unknown */
     const struct created_files *created;   /* by the tree; NULL: unknown */
+    /* Whether a file comes with the snapshot or its supervisor, as one of a private /dev/shm or of
+     * a container's root file system does. NULL: none does. */
+    bool (*is_saved)(const char *path, const void *context);
+    const void *context;
     unsigned entered;  /* namespaces of the root that CRIU enters: 1 << enum namespace_kind */
     const char *store; /* directory of the store, whose free space is checked; NULL: no check */
     bool streams;      /* bulk data does not go there, but to an object store */

@@ -214,9 +214,9 @@ int network_close_foreign(struct saved_sockets *saved, int images, int output,
         }
         if (socket->role != ROLE_FOREIGN || plan->foreign == FOREIGN_KEEP)
             continue;
+        summary->closed += saved_inet(socket)->state != SAVED_CLOSED;
         r = plan->foreign == FOREIGN_REFUSE ? refuse_connection(socket, error)
                                             : close_socket(&closing, socket, error);
-        summary->closed++;
     }
     return r;
 }

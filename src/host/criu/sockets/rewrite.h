@@ -106,7 +106,7 @@ struct network_summary {
     size_t moved;        /* sockets with a new address */
     size_t exchanged;    /* changed ports */
     size_t inside;       /* connections with both ends in the images */
-    size_t closed;       /* connections that were closed */
+    size_t closed;       /* connections that were closed, and had not been reset before */
     size_t renamed;      /* unix sockets with a new name */
     size_t renamed_nccl; /* those of NCCL among them */
     struct network_port_move ports[NETWORK_PORT_MOVES_MAXIMUM]; /* of listeners that have moved */

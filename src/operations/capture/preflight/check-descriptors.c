@@ -165,7 +165,8 @@ static void check_descriptor(struct inspection *inspection, const struct inspect
     default:
         break;
     }
-    if (descriptor->locked && inspection->request->leave_running)
+    if (descriptor->locked && inspection->request->leave_running &&
+        !is_private_file(inspection, descriptor->target))
         finding_add(inspection, "file-lock", PREFLIGHT_NOTE, inspected->process, NULL,
                     "descriptor %d holds a lock on %s", descriptor->fd, descriptor->target);
 }

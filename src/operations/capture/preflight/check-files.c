@@ -280,6 +280,17 @@ static void check_used_file(struct inspection *inspection, const struct inspecte
                            file->path);
 }
 
+bool is_private_file(const struct inspection *inspection, const char *path)
+{
+    const struct preflight_request *request = inspection->request;
+    const struct mount *holder =
+        request->container_mounts ? mount_table_find_path(request->container_mounts, path) : NULL;
+
+    return (request->is_saved && request->is_saved(path, request->context)) ||
+           (request->created && own_files_contain(request->created->own.saved, path)) ||
+           (holder && holder->empty_dir);
+}
+
 /* Reports files that may change after the snapshot. CRIU compares the size of every file that it
  * opens again. */
 static void check_written(struct inspection *inspection, const struct inspected *inspected,
@@ -289,8 +300,7 @@ static void check_written(struct inspection *inspection, const struct inspected 
         (descriptor->flags & O_ACCMODE) != O_RDONLY && !(descriptor->flags & O_PATH) &&
         !descriptor->deleted && !text_starts_with(descriptor->target, "/proc/") &&
         !text_starts_with(descriptor->target, "/sys/") &&
-        !text_starts_with(descriptor->target,
-                          SUPERVISOR_DIRECTORY "/")) /* the log is only appended to */
+        !is_private_file(inspection, descriptor->target))
         finding_add(inspection, "file-written", PREFLIGHT_WARN, inspected->process, NULL,
                     "descriptor %d is open for writing to %s", descriptor->fd, descriptor->target);
 }

@@ -180,6 +180,25 @@ static bool is_idle_hub_connection(const struct preflight_request *request,
            (entry->receive_queue == 0 || entry->state == SOCKET_CLOSE_WAIT);
 }
 
+static bool is_loopback_or_any(const uint8_t address[16])
+{
+    static const uint8_t zero[16], mapped[12] = {[10] = 0xff, [11] = 0xff};
+    static const uint8_t loopback[16] = {[15] = 1};
+
+    if (memcmp(address, mapped, sizeof mapped) == 0)
+        return address[12] == 127 || memcmp(address + 12, zero, 4) == 0;
+    return memcmp(address, zero, 16) == 0 || memcmp(address, loopback, 16) == 0;
+}
+
+/* Whether the other end was in this network, and its process has closed it. The kernel keeps that
+ * end for a minute, without an inode; a process that has only shut it down still has it. */
+static bool has_lost_local_peer(const struct socket_entry *entry, const struct socket_entry *peer)
+{
+    return entry->state == SOCKET_CLOSE_WAIT && (!peer || peer->inode == 0) &&
+           (is_loopback_or_any(entry->remote) ||
+            memcmp(entry->local, entry->remote, sizeof entry->local) == 0);
+}
+
 static void check_connection(struct inspection *inspection, const struct inspected_inode *found,
                              const struct socket_entry *entry)
 {
@@ -197,7 +216,8 @@ static void check_connection(struct inspection *inspection, const struct inspect
                     socket_owner_process(inspection, found), NULL,
                     "descriptor %d has a closed peer with data that is not delivered yet",
                     socket_descriptor(inspection, found)->fd);
-    if (!inside && is_idle_hub_connection(inspection->request, entry))
+    if ((policy == TCP_KEEP && has_lost_local_peer(entry, peer)) ||
+        (!inside && is_idle_hub_connection(inspection->request, entry)))
         (void)json_array_append_new(inspection->request->hub_connections,
                                     json_integer(entry->inode));
     else if (!inside)
@@ -238,16 +258,6 @@ static void check_tcp(struct inspection *inspection, const struct inspected_inod
                 socket_owner_process(inspection, found), NULL,
                 "descriptor %d listens on %s, where %u connections wait to be accepted",
                 socket_descriptor(inspection, found)->fd, local, entry->receive_queue);
-}
-
-static bool is_loopback_or_any(const uint8_t address[16])
-{
-    static const uint8_t zero[16], mapped[12] = {[10] = 0xff, [11] = 0xff};
-    static const uint8_t loopback[16] = {[15] = 1};
-
-    if (memcmp(address, mapped, sizeof mapped) == 0)
-        return address[12] == 127 || memcmp(address + 12, zero, 4) == 0;
-    return memcmp(address, zero, 16) == 0 || memcmp(address, loopback, 16) == 0;
 }
 
 static void check_address(struct inspection *inspection, const struct inspected_inode *found,

@@ -132,6 +132,10 @@ bool refuse_write_leases(struct inspection *inspection);
 void check_directory_of(struct inspection *inspection, const struct inspected *inspected,
                         const char *code, const char *where, const char *path);
 
+/* Returns whether a copy has a file for itself, so that it does not matter what a source that
+ * continues does with it. */
+bool is_private_file(const struct inspection *inspection, const char *path);
+
 /* Returns whether a container has created a file in its /dev. `mount`: the id of its mount. */
 bool is_own_file_in_dev(const struct inspection *inspection, int mount, uint64_t inode);
 
