@@ -1,18 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """Process trees at other addresses, and next to each other. Each machine is a network namespace."""
 import concurrent.futures
+import contextlib
 import json
+import os
 import pathlib
 import re
+import signal
 import socket
 import sys
+import threading
 
 import pytest
 
-from harness import check, contains, equal, program, run
+from harness import check, contains, equal, program, run, wait_until
 from harness.namespaces import NETWORK, call, libc, unshare
 from harness.plugin import needs_root
-from harness.snapshotctl import Snapshotctl, expect_gone
+from harness.snapshotctl import Snapshotctl, Workload, expect_gone
 
 pytestmark = needs_root
 
@@ -126,6 +130,67 @@ def test_connections_at_an_address_that_is_gone(product):
     contains(notes, "tcp-outside")
     answer = ask()
     equal((answer["own"], answer["lost"]), ([True], True))
+
+
+# Answers SIGUSR1 with what has become of a request on its connection. SIGUSR2 ends it as a crash of its machine does.
+POOL = """
+import os, signal, socket, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGUSR2])
+pool = socket.create_connection(("127.0.0.1", int(sys.argv[1])), 20)
+print("ready", flush=True)
+while signal.sigwait([signal.SIGUSR1, signal.SIGUSR2]) == signal.SIGUSR1:
+    try:
+        pool.sendall(b"request")
+        print("ok", pool.recv(99).decode(), flush=True)
+    except OSError as error:
+        print("ok", type(error).__name__, flush=True)
+pool.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR: the peer gets no packet
+os._exit(1)
+"""
+
+
+@pytest.fixture(name="pool")
+def source_with_a_connection(product):
+    def echo(peer):
+        with peer, contextlib.suppress(OSError):
+            while peer.send(peer.recv(99)):
+                pass
+
+    enter_machine()
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        source = product.run("w", [], [sys.executable, "-c", POOL, str(server.getsockname()[1])])
+        source.wait_ready()
+        threading.Thread(target=echo, args=[server.accept()[0]], daemon=True).start()
+    return source
+
+
+def use_and_crash(product, workload):
+    for _ in range(2):
+        workload.expect("request")
+    os.kill(workload.pid, signal.SIGUSR2)
+    wait_until(lambda: all(one["state"] != "running" for one in product.call("ps")["workloads"]), "its end")
+
+
+def expect_reset(product, user):
+    answer = product.call("restore", "w", "--detach", "--name", "w")
+    contains("".join(answer["notes"]), f"sees as lost, because {user} may have used them since the checkpoint: 1 ")
+    Workload("w", answer["pid"], answer["log"]).expect("ConnectionResetError")
+
+
+def test_a_connection_that_the_source_has_used_is_reset(product, pool):
+    product.checkpoint("w", "--leave-running")
+    use_and_crash(product, pool)
+    expect_reset(product, "its source")
+    product.call("stop", "-t", "0", "w")
+    contains(product.copy("w", "--tcp", "keep")[1], "may hang in the copy")
+
+
+def test_only_the_first_copy_continues_a_connection(product, pool):
+    product.checkpoint("w")
+    product.copy("isolated", "--network", "own")  # does not get the connection, so it does not count
+    product.call("stop", "-t", "0", "isolated")
+    use_and_crash(product, product.restore("w", "--name", "w"))
+    expect_reset(product, "an earlier copy")
 
 
 def test_all_that_is_taken_or_missing_is_named_at_once(product, folder):

@@ -1,5 +1,5 @@
 records_lib = static_library('records',
-  'directory.c', 'logs.c', 'record.c', 'retention.c', 'suspensions.c', 'workloads.c',
+  'connections.c', 'directory.c', 'logs.c', 'record.c', 'retention.c', 'suspensions.c', 'workloads.c',
   include_directories: source_dir, dependencies: [basic, proc, snapshot, jansson])
 records = declare_dependency(link_with: records_lib, include_directories: source_dir,
   dependencies: [basic, proc, snapshot, jansson])

@@ -70,12 +70,13 @@ struct address_choice {
     struct network_move moves[NETWORK_MOVES_MAXIMUM];
     size_t count, given_count;
     enum foreign_policy foreign;
-    const json_t *dispensable; /* as in struct network_plan */
+    json_t *dispensable; /* as in struct network_plan */
 };
 
 static void address_choice_done(struct address_choice *choice)
 {
     saved_sockets_done(&choice->saved);
+    json_decref(choice->dispensable);
     if (choice->machine)
         freeifaddrs(choice->machine);
 }
@@ -126,6 +127,20 @@ static enum foreign_policy choose_foreign_policy(struct address_choice *choice)
             return FOREIGN_CLOSE;
     }
     return FOREIGN_KEEP;
+}
+
+static void choose_connections(struct address_choice *choice)
+{
+    struct tree_restore *restore = choice->restore;
+    const json_t *manifest = snapshot_manifest(restore->common.snapshot);
+
+    choice->dispensable = json_array();
+    (void)json_array_extend(choice->dispensable, json_object_get(manifest, "hub_connections"));
+    restore->connections =
+        tree_restore_close_stale(&restore->common, &choice->saved, choice->dispensable);
+    choice->foreign = choose_foreign_policy(choice);
+    if (choice->foreign != FOREIGN_KEEP || restore->request->own_network)
+        free(STEAL_PTR(restore->connections));
 }
 
 /* Which sockets are bound to an address. */
@@ -251,9 +266,7 @@ static int choose_addresses(struct address_choice *choice, struct error *error)
     if (getifaddrs(&choice->machine) < 0)
         return error_set(error, "system", errno, "Can't list the addresses of this machine");
     choice->count = choice->given_count;
-    choice->dispensable =
-        json_object_get(snapshot_manifest(choice->restore->common.snapshot), "hub_connections");
-    choice->foreign = choose_foreign_policy(choice);
+    choose_connections(choice);
     r = check_given_moves(choice, error);
     if (r == 0)
         r = collect_addresses(choice, error);

@@ -15,6 +15,7 @@
 #include "base/proc/namespaces.h"
 #include "data/store/store.h"
 #include "host/criu/images/renewed.h"
+#include "host/records/connections.h"
 #include "host/state/remap.h"
 #include "host/state/shared-memory.h"
 #include "host/workload/start.h"
@@ -330,6 +331,16 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
     return r < 0 ? r : criu_session_open(receiver, &session, ret_session, error);
 }
 
+static int prepare_to_run(struct tree_restore *restore, struct error *error)
+{
+    int r = tree_restore_notify(restore, error);
+
+    return r < 0 || !restore->connections
+               ? r
+               : connections_record_continued(restore->common.options->state, restore->connections,
+                                              error);
+}
+
 static int tree_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, struct error *error)
 {
     struct tree_restore *restore = (struct tree_restore *)common;
@@ -339,7 +350,7 @@ static int tree_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
         common->namespace_pid = restore->supervisor.pid;
     if (stop == CRIU_STOP_DONE)
         restore->root = pid;
-    return stop == CRIU_STOP_READY ? tree_restore_notify(restore, error) : 0;
+    return stop == CRIU_STOP_READY ? prepare_to_run(restore, error) : 0;
 }
 
 static int find_restored_tree(struct restore *common, pid_t *ret_pid, pid_t *ret_inner_pid,
@@ -484,6 +495,7 @@ static void tree_restore_done(struct tree_restore *restore)
     close_fd(&restore->shm);
     close_fd(&restore->criu_sender);
     free(restore->name);
+    free(restore->connections);
     restore_done(&restore->common);
 }
 

@@ -2,6 +2,7 @@
 /* A restore as a workload of this machine. Private to src/operations/restore. */
 #pragma once
 
+#include "host/criu/sockets/image.h"
 #include "operations/restore/marker.h"
 #include "operations/restore/network.h"
 #include "operations/restore/steps.h"
@@ -27,6 +28,7 @@ struct tree_restore {
     /* Addresses of the source that a network of its own gets. */
     struct network_address own_addresses[NETWORK_MOVES_MAXIMUM];
     size_t own_address_count;
+    char *connections; /* key of those to others (host/records/connections.h); NULL: none go on */
     struct temporary_files own;
     struct supervisor supervisor;
     struct workload workload;
@@ -45,6 +47,12 @@ void tree_restore_await_ids(const struct tree_restore *restore);
 /* Adapts the sockets to the network of the restore, and checks that nothing they need is taken or
  * missing (check-addresses.c). Errors: those of restore_adapt_network(). */
 int tree_restore_check_addresses(struct tree_restore *restore, struct error *error);
+
+/* Adds the inodes of connections to others that may have been used since the checkpoint to the
+ * array `closed`, unless the user keeps them, and notes them (stale-connections.c). If connections
+ * are unused, it returns their key for host/records/connections.h, which the caller frees. */
+char *tree_restore_close_stale(const struct restore *restore, const struct saved_sockets *saved,
+                               json_t *closed);
 
 /* Call this in a new network namespace. Gives its loopback device the `own_addresses`. Error:
  * "namespace-setup". */

@@ -118,7 +118,8 @@ static const struct option_definition restore_options[] = {
      .completion = COMPLETE_CHOICES,
      .help = "What to do with saved TCP connections",
      .more = "keep: restore them, if the address exists here and the peer still waits. close: the "
-             "workload sees them closed. The default is the choice made at the checkpoint. A "
+             "workload sees them closed. The default is the choice made at the checkpoint, "
+             "except for connections that the source or an earlier copy may have used since. A "
              "container keeps only connections within itself or its group.",
      .example = "snapshotctl restore llama --tcp close"},
     {.name = "device-map",
