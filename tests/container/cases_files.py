@@ -234,7 +234,7 @@ held = open('/certs/tls.crt')
 print('ready', flush=True)
 while True:
     number = int.from_bytes(os.read(events, 4096)[:4], 'little')
-    print('changed', number, held.read(), flush=True)"""
+    print('changed', number, os.pread(held.fileno(), 99, 0).decode(), flush=True)"""
 
 
 def kubelet_volume(case, date, **files):
@@ -261,6 +261,7 @@ def watched_secret(case):
     answer = case.product.must("restore", "one", "--container-pid", target.pid)
     case.restored.append(Restored(answer.json()["pid"], answer.json()["container_pid"], target))
     expect("/ca.crt" in answer.errors, f"expected a note on the missing file, seen {answer}")
+    target.wait_text("changed 2")  # its watch has ended
     (second / "tls.crt").chmod(0o600)
     target.wait_text("changed 1 two")
 
@@ -324,6 +325,38 @@ def files_of_an_empty_directory_in_memory(case):
             return {"mounts": [(folder, "/cache")]}
 
         check_empty_directories(case, options)
+
+
+# Writes to files of all kinds, and watches two in its emptyDir, of which only the open one is in the snapshot.
+WRITING_AND_WATCHING = """
+import ctypes, os, struct
+files = [open(path, 'w') for path in ('/own', '/dev/shm/own', '/cache/open', '/data/common')]
+open('/cache/closed', 'w').close()
+libc = ctypes.CDLL(None)
+events = libc.inotify_init1(0)
+for name in (b'/cache/open', b'/cache/closed'):
+    assert libc.inotify_add_watch(events, name, 4) > 0
+print('ready', flush=True)
+while True:
+    print('event %d %#x' % struct.unpack('iI8x', os.read(events, 16)), flush=True)"""
+
+
+def private_files_that_are_written_and_watched(case):
+    volume = case.volume()
+
+    def options():
+        return {"mounts": [(empty_directory(case), "/cache"), (volume, "/data")]}
+
+    source = case.run(usual(case), "python", ["python3", "-c", WRITING_AND_WATCHING], **options())
+    source.wait_text("ready")
+    answer = case.product.must("checkpoint", "--pid", source.pid, "--id", "one", "--leave-running")
+    [note] = (note for note in answer.json()["notes"] if "[file-written]" in note)
+    equal((note.count("open for writing"), "/data/common" in note), (1, True), note)
+    target = case.target(usual(case), "python", **options())
+    restored = case.restore(target)
+    target.wait_text("event 2 0x8000")
+    pathlib.Path(f"/proc/{restored.pid}/root/cache/open").chmod(0o600)
+    target.wait_text("event 1 0x4")
 
 
 def empty_directory(case):
@@ -465,6 +498,7 @@ def cases():
     yield "files: of an excluded directory", files_of_an_excluded_directory
     yield "files: of an emptyDir", files_of_an_empty_directory
     yield "files: of an emptyDir in memory", files_of_an_empty_directory_in_memory
+    yield "files: private ones that are written and watched", private_files_that_are_written_and_watched
     yield "files: with an access control list", files_with_an_access_list
     yield "files: that others have locked", locked_files
     yield "files: of a Secret that are watched", watched_secret

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Containers of every shape, and what is refused."""
 import contextlib
+import json
 import errno
 import os
 import pathlib
@@ -350,6 +351,25 @@ def test_other_limits(case):
     equal([code for code in ("limits-tighter", "fewer-processors") if code in str(answer["notes"])], [])
 
 
+def test_lower_resource_limits(case, options):
+    """The source's limit of core files is above that of the restore, and its locked memory above the target's."""
+    def limited(script):
+        return ["sh", "-c", f"{script}; echo ready; exec sleep 1000000"]
+
+    source, _ = start(case, usual(case), "busybox", limited("ulimit -Sc 0; ulimit -l 64"), **options)
+    case.checkpoint_and_end(source)
+    target = case.run(usual(case), "busybox", limited("ulimit -l 32"), "target", **options)
+    case.as_target(target, ["sleep", "1000000"])
+    done = machine.run("setpriv", "--bounding-set=-sys_resource", "prlimit", "--core=4096", case.product.program,
+                       "--root", case.product.store, "--json", "restore", "one", "--container-pid", target.pid)
+    answer = json.loads(done.stdout)
+    case.restored.append(Restored(answer["pid"], answer["container_pid"], target))
+    contains(str(answer["notes"]), "copy: 0:4096), memlock (source: 65536:65536, copy: 32768:32768) [limits-tighter]")
+    limits = " ".join(machine.read(f"/proc/{answer['pid']}/limits").split())
+    contains(limits, "Max core file size 0 4096 ")
+    contains(limits, "Max locked memory 32768 32768 ")
+
+
 # At SIGUSR2 the container makes a pid namespace, as sandboxes of browsers and build tools do.
 SANDBOX = """trap 'unshare {options} sh -c "{first} && sleep 1000000" >/dev/null 2>&1 &' USR2\n"""
 OF_ROOT = "-p -m -f --mount-proc"
@@ -598,6 +618,8 @@ def cases(kinds):
     yield "what was restored is captured again", test_generations
     yield "a copy with its identity open is captured again", test_open_identity
     yield "a target with other limits is named", test_other_limits
+    yield "lower resource limits are named", test_lower_resource_limits, {"user": "1000:1000"}
+    yield "lower resource limits are named, in a user namespace", test_lower_resource_limits, {"userns": True}
     yield "a sandbox of root", lambda case: test_sandbox(case, OF_ROOT, "true",
                                                          caps=["CAP_SYS_ADMIN"])
     yield "a sandbox of anybody", lambda case: test_sandbox(case, OF_ANYBODY, "true", seccomp=False)

@@ -46,7 +46,7 @@ SAMPLE = [
     "files: weights on another volume", "group: *", "inside: programs of the container",
     "neighbours: two engines in a pod", "node: the tmpfs of NVIDIA's toolkit", "node: files of hooks, containerd",
     "node: another driver build", "rehearsed: tcp-listener", "target: too little memory",
-    "undo: failures in a container of a user",
+    "undo: failures in a container of a user", "files: private ones *", "lower resource limits are named",
 ]
 
 

@@ -17,6 +17,7 @@
 #include "host/criu/images/forked-pages.h"
 #include "host/criu/images/images.h"
 #include "host/criu/images/labels.h"
+#include "host/criu/images/limits.h"
 #include "host/criu/images/memory.h"
 #include "host/criu/images/message.h"
 #include "host/criu/images/open-descriptors.h"
@@ -24,6 +25,7 @@
 #include "host/criu/images/sessions.h"
 #include "host/criu/images/shared-files.h"
 #include "host/criu/images/volumes.h"
+#include "host/criu/images/watches.h"
 
 static const struct known_image {
     const char *name;
@@ -188,7 +190,8 @@ static void change_images(void)
     struct error error = ERROR_INIT;
     struct fork_pool pool = {0};
     bool reserves = false;
-    char *lost = NULL;
+    struct postponed_watches watches = {0};
+    struct lowered_limit lowered[RLIM_NLIMITS] = {0};
 
     must(blocks != NULL);
     check_result(criu_images_fix_timers(directory, 1, &error), &error);
@@ -198,8 +201,11 @@ static void change_images(void)
     fork_pool_done(&pool);
     check_result(criu_images_fix_shared_files(directory, &error), &error);
     check_result(criu_images_fix_sessions(directory, true, &error), &error);
-    check_result(criu_images_follow_volumes(directory, directory, &lost, &error), &error);
-    free(lost);
+    check_result(criu_images_follow_volumes(directory, directory, &error), &error);
+    check_result(criu_images_postpone_watches(directory, directory, &watches, &error), &error);
+    postponed_watches_done(&watches);
+    check_result(criu_images_lower_limits(directory, (rlim_t[RLIM_NLIMITS]){0}, lowered, &error),
+                 &error);
     check_result(criu_images_choose_namespaces(directory, &error), &error);
     check_result(criu_images_forget_plugins(directory, &error), &error);
     free(blocks);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a restored workload learns about itself, and what users learn about its processors and limits.
-Also the limit of open files of Stasis itself."""
+Also umasks, watched files, and the limit of open files of Stasis itself."""
 import contextlib
 import json
 import os
@@ -94,7 +94,7 @@ def test_any_umask(product, masks):
 
 
 def test_a_workload_that_a_release_has_started_with_another_umask(product):
-    """The releases gave their own files the mode that the umask of `run` left."""
+    # The releases gave their own files the mode that the umask of `run` left.
     source = product.run("w", [], SLEEP)
     source.wait_ready()
     os.chmod(f"/proc/{source.pid}/root/run/stasis/root", 0o750)
@@ -240,6 +240,27 @@ def test_the_usual_soft_limit_of_open_files(product):
     equal(os.readlink(f"/proc/{copy['pid']}/fd/1500"), "/dev/null")
 
 
+def limits_of(pid, name):
+    return re.search(rf"^Max {name} +(\w+) +(\w+)", read(f"/proc/{pid}/limits"), re.M).groups()
+
+
+def test_resource_limits_above_those_of_the_restore(product):
+    # The soft ones stay as far as possible, also for another user, and a note names what is lower.
+    limits = ["prlimit", "--nofile=300:2000", "--core=0:20000", "--memlock=65536:65536", "--sigpending=10100:10100"]
+    started = call_after(limits, product, "run", "--detach", "--name", "w", "--user", "nobody", "--cwd", "/usr", "--",
+                         *SLEEP)
+    Workload("w", started["pid"], started["log"]).wait_ready()
+    product.checkpoint("w")
+    equal(notes_of_copy(product, LIMITED[:-1]), {})
+    lower = ["--nofile=500:1500", "--core=9000:9000", "--memlock=4096:8192", "--sigpending=10050:10050"]
+    copy = call_after([*LIMITED, *lower], product, "restore", "w", "--detach")
+    equal([limits_of(copy["pid"], name) for name in ("open files", "core file size", "locked memory")],
+          [("300", "1500"), ("0", "9000"), ("8192", "8192")])
+    contains("".join(copy["notes"]),
+             ": core (source: 0:20000, copy: 0:9000), nofile (source: 300:2000, copy: 300:1500), "
+             "memlock (source: 65536:65536, copy: 8192:8192) [limits-tighter]")
+
+
 @pytest.mark.usefixtures("own_network")
 @pytest.mark.parametrize("what, text", [({"mappings": 1100}, " files mapped"), ({"connections": 300}, "600 ends")],
                          ids=["mappings", "connections"])
@@ -251,3 +272,86 @@ def test_more_than_the_hard_limit_is_refused_before_the_freeze(product, what, te
     equal(finding["level"], "refuse")
     contains(finding["message"], text)
     contains(finding["message"], "a limit of 1024")
+
+
+# Watches the paths in its arguments, and answers SIGUSR1 with the events since, as [number, mask].
+WATCHER = """
+import ctypes, json, os, select, signal, struct, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+libc = ctypes.CDLL(None)
+events = libc.inotify_init()
+open("/dev/shm/own", "w").close()
+for path in sys.argv[1:]:
+    assert libc.inotify_add_watch(events, path.encode(), 0x402) > 0  # IN_MODIFY, IN_DELETE_SELF
+print("ready", flush=True)
+while signal.sigwait([signal.SIGUSR1]):
+    data = os.read(events, 4096) if select.select([events], [], [], 0)[0] else b""
+    new = libc.inotify_add_watch(events, b"/usr", 0x400)
+    print(json.dumps({"events": sorted(struct.iter_unpack("iI8x", data)), "new": new}), flush=True)
+"""
+MODIFIED, DELETED, ENDED = 0x2, 0x400, 0x8000
+
+
+def test_watched_files_that_are_gone_or_replaced(product, folder):
+    def fill(directory):
+        (folder / directory).mkdir()
+        (folder / directory / "key").write_text(directory)
+
+    def link_data(directory):
+        (folder / "new").symlink_to(directory)
+        (folder / "new").rename(folder / "..data")
+
+    for directory in ("gone", "replaced", "..1", "last"):
+        fill(directory)
+    link_data("..1")
+    paths = [f"{folder}/gone/key", f"{folder}/replaced/key", f"{folder}/..data/key", "/dev/shm/own", f"{folder}/last"]
+    product.run("w", [], [sys.executable, "-c", WATCHER, *paths]).wait_ready()
+    product.checkpoint("w")
+    for directory in ("gone", "replaced", "..1", "last"):
+        shutil.rmtree(folder / directory)
+    for directory in ("replaced", "..2"):
+        fill(directory)
+    link_data("..2")
+
+    answer = product.call("restore", "w", "--detach")
+    [note] = (note for note in answer["notes"] if "[watch-ended]" in note)
+    equal([path in note for path in paths], [True, False, False, False, True], note)
+    copy = Workload("w", answer["pid"], answer["log"])
+    equal(ask(copy), {"events": [[1, DELETED], [1, ENDED], [5, DELETED], [5, ENDED]], "new": 6})
+    for path in paths[1:4]:
+        with open(f"/proc/{copy.pid}/root{path}", "a") as file:
+            file.write("renewed")
+    equal(ask(copy)["events"], [[number, MODIFIED] for number in (2, 3, 4)])
+
+
+# Writes to the files in its arguments, and has two connections whose other ends it has closed and reset.
+WRITER = """
+import fcntl, signal, socket, struct, sys, time
+files = [open(path, "w") for path in sys.argv[1:]]
+fcntl.flock(files[0], fcntl.LOCK_EX)
+listener = socket.create_server(("127.0.0.1", 0))
+client = socket.create_connection(listener.getsockname())
+with listener.accept()[0] as accepted:
+    accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_LINGER2, 1)
+ended = "0100007F:%04X 0100007F:%04X" % (client.getpeername()[1], client.getsockname()[1])
+while ended in open("/proc/net/tcp").read():
+    time.sleep(0.1)
+reset = socket.create_connection(listener.getsockname())
+with listener.accept()[0] as accepted:
+    accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+print("ready", flush=True)
+signal.pause()
+"""
+
+
+@pytest.mark.usefixtures("own_network")
+def test_no_warnings_about_private_files_and_ended_connections(product, folder):
+    (folder / "common").touch()
+    product.run("w", ["--env", f"TMPDIR={folder}"],
+                [sys.executable, "-c", WRITER, "/dev/shm/queue", f"{folder}/own", f"{folder}/common"]).wait_ready()
+    findings = product.call("preflight", "w", "--leave-running")["findings"]
+    equal([(one["code"], one["message"].split("/")[-1]) for one in findings
+           if one["code"] in ("file-written", "file-lock", "tcp-outside")], [("file-written", "common")])
+    product.checkpoint("w", "--leave-running")
+    notes = product.call("restore", "w", "--detach", "--network", "shared")["notes"]
+    equal([note for note in notes if "[tcp-outside]" in note], [])

@@ -113,13 +113,15 @@ static char *format_limit(const char *name, const json_t *value)
     return text_format("%" JSON_INTEGER_FORMAT, json_integer_value(value));
 }
 
-/* Large limits are often derived from the memory of the machine, which differs a little among
- * machines of one kind. */
+bool resources_is_lower(uint64_t limit, uint64_t other)
+{
+    return other > limit && other - limit > (limit >= LARGE_LIMIT ? limit / 100 : 0);
+}
+
 static bool is_lower_limit(const json_t *value, const json_t *other)
 {
-    json_int_t own = json_integer_value(value);
-
-    return !other || json_integer_value(other) - own > (own >= LARGE_LIMIT ? own / 100 : 0);
+    return !other || resources_is_lower((uint64_t)json_integer_value(value),
+                                        (uint64_t)json_integer_value(other));
 }
 
 /* Lists the limits that `tight` has lower than `loose`, with the value of `source` first. Returns

@@ -19,5 +19,9 @@ json_t *resources_describe(const struct process *processes, size_t count, bool c
 /* Whether a value, which may be NULL, can be compared. */
 bool resources_are_valid(const json_t *resources);
 
+/* Whether a limit is lower than another one by enough to be reported. Large limits are often
+ * derived from the memory of the machine, which differs a little among machines of one kind. */
+bool resources_is_lower(uint64_t limit, uint64_t other);
+
 /* Notes "fewer-processors", "limits-looser" and "limits-tighter". */
 void resources_compare(const json_t *source, const json_t *copy, struct reporter *reporter);

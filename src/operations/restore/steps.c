@@ -153,6 +153,9 @@ int restore_prepare_images(struct restore *restore, int user_namespace, struct e
     if (r == 0)
         r = criu_images_accept_renewed(restore->images, identities, error);
     if (r == 0)
+        r = criu_images_postpone_watches(restore->images, restore->present.root, &restore->watches,
+                                         error);
+    if (r == 0)
         r = criu_images_fix_shared_files(restore->images, error);
     if (r == 0)
         r = criu_images_fix_sessions(restore->images, true, error);
@@ -331,6 +334,8 @@ int restore_complete_stopped_processes(struct restore *restore, struct error *er
         return r;
     r = state_restore(snapshot_manifest(restore->snapshot), &target, error);
     if (r == 0)
+        r = restore_add_watches(restore, error);
+    if (r == 0)
         r = restore_device_memory_find(restore, error);
     if (r == 0)
         r = check_none_was_killed(restore, error);
@@ -378,6 +383,7 @@ void restore_done(struct restore *restore)
     helper_free(restore->model_check);
     restore_device_memory_done(&restore->device_memory);
     fork_pool_done(&restore->fork_pool);
+    postponed_watches_done(&restore->watches);
     cuda_group_done(&restore->gpus.group);
     close_fd(&restore->gpus.plugin);
     free(restore->gpus.plugins);

@@ -2,6 +2,8 @@
 /* The steps that all kinds of restore share. Private to src/operations/restore. */
 #pragma once
 
+#include <sys/resource.h>
+
 #include "base/basic/leaf.h"
 #include "base/proc/tree.h"
 #include "data/format/manifest.h"
@@ -11,6 +13,7 @@
 #include "data/store/group.h"
 #include "host/criu/find.h"
 #include "host/criu/images/forked-pages.h"
+#include "host/criu/images/watches.h"
 #include "host/criu/session.h"
 #include "host/gpu/memory/load.h"
 #include "host/gpu/worker/group.h"
@@ -95,6 +98,7 @@ struct restore {
     struct restore_gpus gpus;
     struct restore_device_memory device_memory;
     struct fork_pool fork_pool;
+    struct postponed_watches watches;
     /* open directory with a copy of CRIU's images in memory: CRIU reads what was checked here, even
      * if the store changes */
     int images;
@@ -277,6 +281,16 @@ int restore_read_tree(const struct restore *restore, struct process_tree *ret_tr
 
 /* Returns the id that a restored process has in the snapshot. */
 pid_t restore_saved_pid(const struct restore *restore, const struct process *process);
+
+/* Lowers the resource limits in the images to those that the copy can have, and notes them
+ * (limits.c). `target`: the hard limits of the target, or NULL. `may_raise`: CRIU keeps our
+ * capabilities on the machine. Errors: those of criu_images_lower_limits(). */
+int restore_adapt_limits(const struct restore *restore, const rlim_t *target, bool may_raise,
+                         struct error *error);
+
+/* Gives the processes the watches that were taken out of the images (watches.c). Errors:
+ * "criu-images", "process-gone", "system". */
+int restore_add_watches(const struct restore *restore, struct error *error);
 
 /* Makes the two ends of each inner connection agree, in the images (connections.c). A part of
  * restore_prepare_images(), because a container gets them read-only. Errors: those of

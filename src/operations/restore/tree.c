@@ -202,6 +202,8 @@ static int prepare_workload(struct tree_restore *restore, struct error *error)
         r = restore_prepare_images(&restore->common, -1, error);
     if (r == 0)
         r = expect_supervisor_files(restore, error);
+    if (r == 0)
+        r = restore_adapt_limits(&restore->common, NULL, true, error);
     return r < 0 ? r : restore_keep_labels(&restore->common, error);
 }
 

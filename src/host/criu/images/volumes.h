@@ -11,10 +11,10 @@
 
 #include "base/basic/error.h"
 
-/*
- * Replaces names of such files that are missing below `root` ("/" as the restored processes will
- * see it) by those of the target's current files. A watch of inotify on a file that the target does
- * not have is removed, because CRIU would fail. `*ret_lost` gets the names of these files,
- * separated by ", ", or NULL; the caller frees it. "criu-images", "disk-full", "system".
- */
-int criu_images_follow_volumes(int directory, int root, char **ret_lost, struct error *error);
+/* Returns the path that such a file has now below `root`, which is "/" as the restored processes
+ * will see it. NULL: it is missing, or no such file. The caller frees the path. */
+char *volume_find_current(int root, const char *path);
+
+/* Replaces the names of such open files that are missing by the current ones. "criu-images",
+ * "disk-full", "system". */
+int criu_images_follow_volumes(int directory, int root, struct error *error);

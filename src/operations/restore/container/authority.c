@@ -317,9 +317,8 @@ int target_lower_limits(const struct container_restore *restore, const struct pr
         any |= lowered;
     }
     if (r == 0 && any)
-        reporter_note(
-            restore->common.options->reporter,
-            "Limits and priorities of the snapshot's processes exceeded those of the target, and "
-            "were lowered");
+        reporter_note(restore->common.options->reporter,
+                      "Priorities of the snapshot's processes exceeded those of the target, and "
+                      "were lowered");
     return r;
 }

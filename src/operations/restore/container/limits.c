@@ -15,9 +15,34 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/parse.h"
 #include "base/proc/process.h"
 
-static int lower_resources(pid_t pid, pid_t like, bool *lowered)
+/* The file has a heading, and then a line for each resource in the order of their numbers. */
+int limits_read_hard(int process, rlim_t ret_limits[RLIM_NLIMITS], struct error *error)
+{
+    enum { HARD_COLUMN = 47 };
+    CLEANUP(free_ptr) char *text = NULL;
+    int r = file_read(process, "limits", PROC_TEXT_MAX, &text, NULL);
+    char *rest = text;
+
+    if (r < 0)
+        return error_set(error, "process-gone", r, "Can't read the limits of the target");
+    (void)parse_line(&rest);
+    for (int i = 0; i < RLIM_NLIMITS; i++) {
+        char *line = parse_line(&rest);
+        char *hard = line && strlen(line) > HARD_COLUMN ? line + HARD_COLUMN : NULL;
+        const char *field = hard ? parse_field(&hard) : NULL;
+        uint64_t value;
+
+        if (!field) /* the file of a process that is ending is empty */
+            return error_set(error, "process-gone", ESRCH, "Can't read the limits of the target");
+        ret_limits[i] = parse_number(field, 10, &value) == 0 ? value : RLIM_INFINITY;
+    }
+    return 0;
+}
+
+static int lower_resources(pid_t pid, pid_t like)
 {
     for (int resource = 0; resource < RLIM_NLIMITS; resource++) {
         struct rlimit limit, most;
@@ -37,7 +62,6 @@ static int lower_resources(pid_t pid, pid_t like, bool *lowered)
             limit.rlim_cur = limit.rlim_max;
         if (prlimit(pid, (enum __rlimit_resource)resource, &limit, NULL) < 0)
             return -errno;
-        *lowered = true;
     }
     return 0;
 }
@@ -150,7 +174,7 @@ static int lower_priorities(pid_t pid, pid_t like, bool *lowered, struct error *
 int limits_lower(pid_t pid, pid_t like, bool favoured, bool *ret_lowered, struct error *error)
 {
     bool lowered = false;
-    int r = lower_resources(pid, like, &lowered);
+    int r = lower_resources(pid, like);
 
     if (r < 0)
         return error_set(error, "system", r, "Can't lower the limits of process %d", (int)pid);

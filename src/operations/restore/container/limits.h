@@ -8,15 +8,21 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/resource.h>
 #include <sys/types.h>
 
 #include "base/basic/error.h"
 #include "base/proc/tree.h"
 
+/* Reads the hard limits of a process of any user. `process`: its open directory in /proc. Error:
+ * "process-gone". */
+int limits_read_hard(int process, rlim_t ret_limits[RLIM_NLIMITS], struct error *error);
+
 /*
  * Lowers the limits of a stopped process to those of the process `like`. `favoured` means that
  * `like` may raise priorities (CAP_SYS_NICE); then they are unchanged. `ret_lowered` is whether
- * anything has changed. Errors: "process-gone", "system".
+ * a priority has changed. Resource limits are still too high only if the images lack them:
+ * restore_adapt_limits() has lowered and reported the others. Errors: "process-gone", "system".
  */
 int limits_lower(pid_t pid, pid_t like, bool favoured, bool *ret_lowered, struct error *error);
 

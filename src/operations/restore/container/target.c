@@ -25,6 +25,7 @@
 #include "data/bulk/bulk.h"
 #include "host/container/own.h"
 #include "host/criu/images/volumes.h"
+#include "operations/restore/container/limits.h"
 #include "operations/restore/container/target.h"
 
 static bool is_known_to_differ(const char *had, const char *target)
@@ -362,17 +363,14 @@ static int copy_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
     return 0;
 }
 
-static int follow_volumes(const struct container_restore *restore, struct error *error)
+static int adapt_limits(const struct container_restore *restore, struct error *error)
 {
-    CLEANUP(free_ptr) char *lost = NULL;
-    int r = criu_images_follow_volumes(restore->common.images, restore->target.root, &lost, error);
+    rlim_t most[RLIM_NLIMITS];
+    int r = limits_read_hard(restore->target.process, most, error);
 
-    if (r == 0 && lost)
-        reporter_notef(restore->common.options->reporter,
-                       "The target lacks files that the processes watch, and they won't notice "
-                       "changes of them: %s",
-                       lost);
-    return r;
+    return r < 0
+               ? r
+               : restore_adapt_limits(&restore->common, most, !restore->target.own_user_ids, error);
 }
 
 static int adapt_images(struct container_restore *restore, struct error *error)
@@ -395,7 +393,9 @@ static int adapt_images(struct container_restore *restore, struct error *error)
         r = target_adapt_network(restore, error);
     if (r == 0)
         r = target_add_protection(restore, error);
-    return r < 0 ? r : follow_volumes(restore, error);
+    if (r == 0)
+        r = adapt_limits(restore, error);
+    return r < 0 ? r : criu_images_follow_volumes(common->images, restore->target.root, error);
 }
 
 /* Completes the images that CRIU will read, and makes the last checks that need no change to the
