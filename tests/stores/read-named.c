@@ -32,7 +32,7 @@ static int read_named(const char *url, const char *reference, const char *digest
     (void)printf("%s %s\n", snapshot_cache_document(snapshot).text,
                  store_outage(store) ? "cache" : "store");
     (void)fflush(stdout);
-    return snapshot_prefetch(snapshot, NULL, error);
+    return snapshot_prefetch(snapshot, false, NULL, error);
 }
 
 int main(int argc, char **argv)

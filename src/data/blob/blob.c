@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "base/basic/interrupt.h"
+#include "base/basic/text.h"
 #include "base/proc/cgroups.h"
 #include "data/format/chunks.h"
 
@@ -33,6 +34,16 @@ bool blobs_show_damage(const struct blobs *blobs, int result)
     return blobs->remote && (result == -EBADMSG || result == -ENOENT);
 }
 
+void blobs_name_damage(const struct blobs *blobs, const struct chunked_file *file, char **text)
+{
+    CLEANUP(free_ptr)
+    char *objects = file && blobs->ops->name_damage ? blobs->ops->name_damage(blobs, file) : NULL;
+    CLEANUP(free_ptr) char *before = objects ? *text : NULL;
+
+    if (before)
+        *text = text_format("%s; %s", before, objects);
+}
+
 int blobs_report(struct blobs *blobs, const char *path, int result, struct error *error)
 {
     int r = blobs_explain(blobs, result, error);
@@ -45,6 +56,8 @@ int blobs_report(struct blobs *blobs, const char *path, int result, struct error
         (void)error_set(error, "snapshot-damaged", ENOENT, "'%s' is missing in the store", path);
     else
         (void)error_set(error, "snapshot-damaged", 0, "'%s' does not match its checksum", path);
+    if (error && blobs->table)
+        blobs_name_damage(blobs, chunk_table_find(blobs->table, path), &error->message);
     return -EBADMSG;
 }
 

@@ -28,7 +28,7 @@ enum { BLOB_PENDING = 1 /* returned by `read`: `complete` will return the read l
  * BLOB_AHEAD a remote store fetches only what its cache will keep. */
 enum blob_access {
     BLOB_CACHED, /* through the page cache */
-    BLOB_AHEAD,  /* into the page cache; the buffer stays as it is if the data is there already */
+    BLOB_AHEAD,  /* into the page cache; the buffer may stay as it is */
     BLOB_DIRECT, /* past the page cache where that is faster */
     BLOB_QUEUED, /* the same with io_uring; only in a leaf process */
 };
@@ -86,6 +86,8 @@ struct blob_ops {
     void (*yield_ahead)(struct blobs *blobs);
     /* Optional. Returns the failure for which a function has returned -EREMOTEIO. */
     int (*explain)(struct blobs *blobs, struct error *error);
+    /* Optional. See blobs_name_damage(). Returns only the clause. */
+    char *(*name_damage)(const struct blobs *blobs, const struct chunked_file *file);
 
     /* -ENOENT: there is no such file. A remote store may leave that to the first read. -EINVAL: it
      * is not a regular file. */
@@ -134,6 +136,10 @@ int blobs_explain(struct blobs *blobs, int result, struct error *error);
 /* Whether such a result proves that a remote store has wrong bytes (-EBADMSG) or lacks them
  * (-ENOENT). */
 bool blobs_show_damage(const struct blobs *blobs, int result);
+
+/* Appends to a text, which it replaces, the objects of a file that reads in any process have found
+ * damaged or missing in a remote store: "; the object DIGEST is missing". `file` may be NULL. */
+void blobs_name_damage(const struct blobs *blobs, const struct chunked_file *file, char **text);
 
 /* Reports any such result that is negative: as blobs_explain() does, or as "snapshot-damaged"
  * (whose number is ENOENT for what is missing), or as "snapshot-read". */

@@ -121,7 +121,7 @@ static int start_blob_read(void *context, struct copy_request *request)
                                         .offset = request->offset,
                                         .length = request->length,
                                         .buffer = request->buffer,
-                                        .caller_checks = thread->source->access == BLOB_AHEAD},
+                                        .caller_checks = thread->source->trusts_cache},
                                  .request = request};
     r = thread->queue->blobs->ops->read(thread->queue, &read->io);
     return r == BLOB_PENDING ? COPY_PENDING : finish_blob_read(thread->source, read, r);

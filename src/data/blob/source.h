@@ -10,6 +10,7 @@
 struct blob_source {
     struct blobs *blobs;
     enum blob_access access; /* with BLOB_AHEAD the sink does not get the bytes */
+    bool trusts_cache;       /* only with BLOB_AHEAD: what the cache has already is not checked */
     const char *const *paths;
     const uint64_t *sizes;
     size_t count;

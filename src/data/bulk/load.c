@@ -102,8 +102,11 @@ static void reject_next_extent(struct run_read *read, int result)
         request->result = model_files_report(thread->job->models, read->next->shard,
                                              unread ? result : 0, &request->error);
     }
-    if (!thread->sink->damaged)
+    if (!thread->sink->damaged) {
+        if (read->io.blob)
+            blobs_name_damage(read->io.blob->blobs, read->io.blob->chunks, &request->error.message);
         return;
+    }
     thread->sink->damaged(thread->context, read->next, &request->error);
     error_done(&request->error);
     request->result = 0;

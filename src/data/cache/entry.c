@@ -158,6 +158,8 @@ bool cache_entry_drop(struct cache_entry *entry, uint64_t offset, uint64_t lengt
 {
     const int r = append_record(entry, offset, length, false);
 
+    if (r < 0)
+        cache_give_up(entry->cache, CACHE_FAILED, entry->writable ? r : EROFS);
     cache_entry_refresh(entry);
     return r == 0;
 }

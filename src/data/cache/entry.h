@@ -79,5 +79,6 @@ void cache_entry_touch(const struct cache_entry *entry);
 void cache_entry_release(const struct cache_entry *entry, uint64_t offset, const void *data,
                          size_t length, bool ahead);
 
-/* Forgets a range that is damaged. Returns false if the entry can't be changed. */
+/* Forgets a range that is damaged. Returns false if the entry can't be changed, which is then a
+ * cache_problem(). */
 bool cache_entry_drop(struct cache_entry *entry, uint64_t offset, uint64_t length);

@@ -3,7 +3,7 @@ stream = declare_dependency(link_with: stream_lib, include_directories: source_d
 
 pack_dependencies = [blob, cache, stream, keys, proc, transfer]
 pack_lib = static_library('pack', 'coder.c',
-  'read/cache.c', 'read/disk-or-store.c', 'read/parts.c', 'read/queue.c', 'read/reader.c', 'read/requests.c',
+  'read/cache.c', 'read/disk-or-store.c', 'read/faults.c', 'read/parts.c', 'read/queue.c', 'read/reader.c', 'read/requests.c',
   'read/whole-packs.c',
   'write/chunker.c', 'write/index.c', 'write/packer.c', 'write/pending-pack.c', 'write/pipeline.c',
   'write/plan.c', 'write/range-queue.c', 'write/spool.c', 'write/uploader.c',

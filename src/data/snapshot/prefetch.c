@@ -14,6 +14,7 @@
 #include "data/copy/helper.h"
 #include "data/format/chunks.h"
 #include "data/format/manifest.h"
+#include "data/pack/read/reader.h"
 
 /* More threads than processors, because they spend their time waiting for the disk. */
 enum { THREADS = 16 };
@@ -90,47 +91,68 @@ static int run_prefetch(void *context, const struct progress *progress, struct e
 static int fill_cache(void *context, const struct progress *progress, struct error *error)
 {
     static const struct copy_endpoint_ops sink = {.submit = discard_data, .takes_holes = true};
-    struct blobs *blobs = snapshot_blobs(context);
+    struct blob_source *files = context;
+    const struct blobs *blobs = files->blobs;
     const size_t count = blobs->table->file_count;
     CLEANUP(free_ptr) const char **paths = allocate((count + 1) * sizeof *paths);
     CLEANUP(free_ptr) uint64_t *sizes = allocate((count + 1) * sizeof *sizes);
-    struct blob_source files = {
-        .blobs = blobs, .access = BLOB_AHEAD, .paths = paths, .sizes = sizes, .count = count};
+    CLEANUP(free_ptr) char *problem = NULL;
     struct copy_job job = {.sizes = sizes, .count = count, .sink.ops = &sink, .progress = progress};
+    int r;
 
     for (size_t i = 0; i < count; i++) {
         paths[i] = blobs->table->files[i].path;
         sizes[i] = blobs->table->files[i].bytes;
     }
-    job.source = blob_source_endpoint(&files, copy_threads(0));
+    files->paths = paths;
+    files->sizes = sizes;
+    files->count = count;
+    job.source = blob_source_endpoint(files, copy_threads(0));
     job.buffers =
         (struct copy_buffers){.size = job.source.buffer_size, .maximum = job.source.buffers};
+    r = copy_run(&job, error);
+    problem = cache_problem(blobs->cache);
+    if (r < 0 || problem || !packs_find_uncached(blobs))
+        return r;
+    /* A pack that was wrong as a whole now comes by chunks (data/pack/read/whole-packs.c). */
+    job.progress = NULL;
     return copy_run(&job, error);
 }
 
-static int prefetch_from_store(const struct snapshot *snapshot, const struct progress *progress,
-                               struct error *error)
+static int prefetch_from_store(const struct snapshot *snapshot, bool trusts_cache,
+                               const struct progress *progress, struct error *error)
 {
-    const struct blobs *blobs = snapshot_blobs(snapshot);
+    struct blobs *blobs = snapshot_blobs(snapshot);
+    struct blob_source files = {.blobs = blobs, .access = BLOB_AHEAD, .trusts_cache = trusts_cache};
     const struct cache *cache = snapshot_store_cache(snapshot);
     CLEANUP(free_ptr) char *problem = NULL;
+    const struct object *lacking;
     int r;
 
     if (!blobs->table || !cache)
         return error_set(error, "cache-incomplete", 0, "There is no cache for %s",
                          snapshot_path(snapshot));
-    r = blobs->cache ? helper_run(fill_cache, (void *)(uintptr_t)snapshot, progress, error) : 0;
-    problem = r == 0 ? cache_problem(cache) : NULL;
-    return problem ? error_set(error, "cache-incomplete", 0, "%s", problem) : r;
+    r = blobs->cache ? helper_run(fill_cache, &files, progress, error) : 0;
+    if (r < 0)
+        return r;
+    problem = cache_problem(cache);
+    if (problem)
+        return error_set(error, "cache-incomplete", 0, "%s", problem);
+    lacking = packs_find_uncached(blobs);
+    if (lacking)
+        return error_set(error, "cache-incomplete", 0,
+                         "The cache '%s' has not kept the object %s. Remove its file there",
+                         cache_directory(cache), sha256_to_hex(&lacking->digest).text);
+    return 0;
 }
 
-int snapshot_prefetch(const struct snapshot *snapshot, const struct progress *progress,
-                      struct error *error)
+int snapshot_prefetch(const struct snapshot *snapshot, bool trusts_cache,
+                      const struct progress *progress, struct error *error)
 {
     uint64_t available = memory_available();
 
     if (snapshot_blobs(snapshot)->remote)
-        return prefetch_from_store(snapshot, progress, error);
+        return prefetch_from_store(snapshot, trusts_cache, progress, error);
     if (snapshot_bytes(snapshot) > available) {
         CLEANUP(free_ptr) char *needed = text_bytes(snapshot_bytes(snapshot));
         CLEANUP(free_ptr) char *there = text_bytes(available);

@@ -372,6 +372,13 @@ static int report_shards(struct verification *verification)
     return 0;
 }
 
+static void name_damaged_objects(const struct blobs *blobs, struct verify_report *report)
+{
+    for (size_t i = 0; blobs->table && i < report->count; i++)
+        blobs_name_damage(blobs, chunk_table_find(blobs->table, report->findings[i].path),
+                          &report->findings[i].text);
+}
+
 static int complete_report(struct verification *verification)
 {
     struct verify_report *report = &verification->report;
@@ -389,6 +396,7 @@ static int complete_report(struct verification *verification)
     }
     if (r == 0)
         r = report_shards(verification);
+    name_damaged_objects(snapshot_blobs(verification->snapshot), report);
     report->files += verification->count;
     report->bytes += verification->bytes + verification->shard_bytes;
     if (report->count)

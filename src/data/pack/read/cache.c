@@ -150,16 +150,22 @@ static void count_cache_hit(const struct pack_set *set, size_t length)
     transfer_counters(set->transfer)->cached += length - (size_t)taken;
 }
 
+/* A read ahead needs the bytes that the cache has only to check them. */
+static bool needs_cached_bytes(const struct pack_queue *queue, const struct read_part *part)
+{
+    return queue->access != BLOB_AHEAD || !part->read->io->caller_checks;
+}
+
 /* `result` is that of reading its bytes. */
 static void finish_cached_part(struct pack_queue *queue, struct read_part *part, int result)
 {
     struct cache_entry *entry = &part->cached->entry;
 
-    if (result == 0 && queue->access != BLOB_AHEAD) {
+    if (result == 0 && needs_cached_bytes(queue, part)) {
         result = part->count > 0
                      ? read_part_decode(queue, part, !pack_cache_is_trusted(queue, part->read))
                      : 0;
-        if (result == 0)
+        if (result == 0 && queue->access != BLOB_AHEAD)
             count_cache_hit(queue->set, part->length);
     }
     if (result == 0 || result == -ENOMEM || part->count == 0) {
@@ -234,14 +240,16 @@ static void read_enclosing_blocks(struct pack_queue *queue, struct read_part *pa
 
 static void take_cached_part(struct pack_queue *queue, struct read_part *part)
 {
+    const bool needs_bytes = needs_cached_bytes(queue, part);
     int r;
 
-    if (queue->set->base.cached) {
+    /* Reading a file ahead does not fill the buffer. */
+    if (queue->set->base.cached && !(needs_bytes && queue->access == BLOB_AHEAD)) {
         read_enclosing_blocks(queue, part);
         return;
     }
-    r = queue->access == BLOB_AHEAD ? 0 : read_part_provide_memory(queue, part);
-    if (r == 0 && queue->access != BLOB_AHEAD &&
+    r = needs_bytes ? read_part_provide_memory(queue, part) : 0;
+    if (r == 0 && needs_bytes &&
         pread(part->cached->entry.fd, part->bytes, part->length, (off_t)part->offset) !=
             (ssize_t)part->length)
         r = -EIO;

@@ -3,6 +3,7 @@
  * What the files of the reader share. reader.c has the set of blobs. queue.c divides each read into
  * parts. cache.c takes those from the cache that it has, and requests.c gets the others from the
  * store. parts.c decodes them. whole-packs.c makes a part of a whole pack, for reads ahead.
+ * faults.c remembers the packs that are damaged.
  */
 #pragma once
 
@@ -37,6 +38,7 @@ struct pack_set {
     int protection;               /* cache_protect() */
     struct reads_ahead *ahead;    /* in memory that children share; NULL without a cache */
     _Atomic(enum pack_way) *ways; /* for each pack; NULL: all by chunks */
+    atomic_int *faults; /* for each pack EBADMSG, ENOENT or 0, in shared memory; may be NULL */
 
     /* The server of the packs has also sent the unsigned tag, so their digests vouch for no more
      * than the checksums of a restore do. */
@@ -223,6 +225,14 @@ void pack_cache_close(struct pack_queue *queue);
 /* Whether the store would deliver clearly sooner what the cache has only on its disk. */
 bool pack_set_prefers_store(const struct pack_set *set);
 
+/* --- faults.c --- */
+
+/* Call it when the store has given its last answer for a part. */
+void pack_faults_record(const struct pack_set *set, const struct read_part *part);
+
+/* The function `name_damage` of `struct blob_ops`. */
+char *pack_faults_describe(const struct blobs *blobs, const struct chunked_file *file);
+
 /* --- whole-packs.c --- */
 
 /* Sets `ways`, from the table. */
@@ -231,6 +241,10 @@ void whole_packs_choose(struct pack_set *set);
 /* Returns true if a part, which has an entry of the cache, comes with all of its pack. It is then
  * requested or finished. */
 bool whole_pack_start(struct pack_queue *queue, struct read_part *part);
+
+/* The pack does not match its digest, but its wrong bytes may be those of other snapshots. So it is
+ * left to later reads, which get it by chunks. */
+void whole_pack_give_up(struct pack_queue *queue, struct read_part *part);
 
 void whole_pack_add_arrived(struct pack_queue *queue, struct read_part *part);
 

@@ -129,10 +129,11 @@ static int check_object_read(struct pack_set *set, struct object_read *read)
             set, error_set(&error, "out-of-memory", ENOMEM, "Can't read %s", read->name), &error);
     if (!blobs_show_damage(&set->base, r))
         return r;
-    (void)error_set(&error, "snapshot-damaged", 0, "%s %s", read->name,
+    (void)error_set(&error, "snapshot-damaged", 0, "%s %s (the object %s)", read->name,
                     decrypts       ? "can't be decrypted with the key of the snapshot"
                     : r == -ENOENT ? "is missing in the store"
-                                   : "does not match its SHA-256");
+                                   : "does not match its SHA-256",
+                    sha256_to_hex(&read->object->digest).text);
     return pack_set_fail(set, -EBADMSG, &error);
 }
 
@@ -219,17 +220,18 @@ static bool has_cached_ranges(struct cache *cache, const struct object *pack,
     return true;
 }
 
-static bool is_wholly_cached(const struct pack_set *set)
+const struct object *packs_find_uncached(const struct blobs *blobs)
 {
+    const struct object *packs = ((const struct pack_set *)blobs)->objects->packs;
     CLEANUP(used_ranges_done) struct used_ranges used = {0};
 
-    if (used_ranges_find(&set->base, 0, &used) < 0)
-        return false;
+    if (used_ranges_find(blobs, 0, &used) < 0)
+        return packs;
     for (size_t i = 0; i < used.count; i++) {
-        if (!has_cached_ranges(set->base.cache, &set->objects->packs[i], &used.packs[i]))
-            return false;
+        if (!has_cached_ranges(blobs->cache, &packs[i], &used.packs[i]))
+            return &packs[i];
     }
-    return true;
+    return NULL;
 }
 
 static int prepare_pack_set(struct blobs *blobs, enum blobs_purpose purpose, struct error *error)
@@ -252,7 +254,7 @@ static int prepare_pack_set(struct blobs *blobs, enum blobs_purpose purpose, str
     set->trusts_store =
         purpose == BLOBS_RESTORE && !blobs->is_signed && transfer_has_one_origin(set->transfer);
     set->avoids_disk = purpose == BLOBS_RESTORE && blobs->cache && pack_set_prefers_store(set);
-    blobs->cached = blobs->cache && !set->avoids_disk && is_wholly_cached(set);
+    blobs->cached = blobs->cache && !set->avoids_disk && !packs_find_uncached(blobs);
     if (purpose == BLOBS_RESTORE && !blobs->cache) {
         const uint64_t wanted = (uint64_t)copy_threads(0) * TEMPORARY_BYTES;
         const uint64_t affordable = blob_affordable_memory();
@@ -330,6 +332,7 @@ static void free_pack_set(struct blobs *blobs)
     blobs_free(set->entries);
     cache_free(set->temporary);
     helper_memory_free(set->ahead, sizeof *set->ahead);
+    helper_memory_free(set->faults, (set->objects->pack_count + 1) * sizeof *set->faults);
     chunk_table_done(&set->table);
     error_done(&set->failure);
     free((void *)set->ways);
@@ -344,6 +347,7 @@ struct blobs *blobs_of_packs(struct transfer *transfer, struct cache *cache,
     static const struct blob_ops ops = {.prepare = prepare_pack_set,
                                         .yield_ahead = yield_pack_reads_ahead,
                                         .explain = explain_pack_failure,
+                                        .name_damage = pack_faults_describe,
                                         .open = open_pack_blob,
                                         .close = close_pack_blob,
                                         .threads = count_pack_threads,
@@ -355,14 +359,16 @@ struct blobs *blobs_of_packs(struct transfer *transfer, struct cache *cache,
                                         .free = free_pack_set};
     struct pack_set *set = allocate(sizeof *set);
 
-    *set = (struct pack_set){.base = {.ops = &ops, .remote = true},
-                             .transfer = transfer,
-                             .objects = objects,
-                             .key = key,
-                             .node_cache = cache,
-                             .protection = -1,
-                             .loading = PTHREAD_MUTEX_INITIALIZER,
-                             .failing = PTHREAD_MUTEX_INITIALIZER};
+    *set =
+        (struct pack_set){.base = {.ops = &ops, .remote = true},
+                          .transfer = transfer,
+                          .objects = objects,
+                          .key = key,
+                          .node_cache = cache,
+                          .protection = -1,
+                          .faults = helper_memory((objects->pack_count + 1) * sizeof *set->faults),
+                          .loading = PTHREAD_MUTEX_INITIALIZER,
+                          .failing = PTHREAD_MUTEX_INITIALIZER};
     return &set->base;
 }
 

@@ -17,6 +17,10 @@ struct data_key;
 struct blobs *blobs_of_packs(struct transfer *transfer, struct cache *cache,
                              const struct snapshot_objects *objects, const struct data_key *key);
 
+/* Takes prepared blobs_of_packs() with a cache. Returns a pack of which the cache may lack bytes
+ * that the snapshot uses, or NULL. */
+const struct object *packs_find_uncached(const struct blobs *blobs);
+
 /* The bytes that the chunks of a snapshot use in each of its packs. */
 struct used_ranges {
     struct range_set *packs;

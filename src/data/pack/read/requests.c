@@ -161,6 +161,7 @@ static int open_request_channel(struct pack_queue *queue)
 
 static void finish_requested_part(struct pack_queue *queue, struct read_part *part, int result)
 {
+    pack_faults_record(queue->set, part);
     pack_cache_release(queue, part, false);
     read_part_finish(queue, part, result);
 }
@@ -200,6 +201,8 @@ static void repeat_or_finish(struct pack_queue *queue, struct read_part *part)
         pack_requests_add(queue, part);
     else if (part->result < 0 && part->bypasses_cache && !queue->cancelled)
         pack_cache_end_bypass(queue, part);
+    else if (part->result == -EBADMSG && part->whole)
+        whole_pack_give_up(queue, part);
     else
         finish_requested_part(queue, part, part->result);
 }

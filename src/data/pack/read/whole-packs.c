@@ -78,6 +78,13 @@ bool whole_pack_start(struct pack_queue *queue, struct read_part *part)
     return true;
 }
 
+void whole_pack_give_up(struct pack_queue *queue, struct read_part *part)
+{
+    queue->set->ways[part->pack - queue->set->objects->packs] = PACK_BY_CHUNKS;
+    pack_cache_release(queue, part, false);
+    read_part_finish(queue, part, 0);
+}
+
 void whole_pack_add_arrived(struct pack_queue *queue, struct read_part *part)
 {
     if (!queue->arrived)

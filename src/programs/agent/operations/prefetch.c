@@ -8,11 +8,13 @@
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "base/proc/maps.h"
+#include "base/protocol/vocabulary.h"
 #include "data/cache/cache.h"
 #include "data/snapshot/pin.h"
 #include "data/snapshot/prefetch.h"
 #include "data/snapshot/snapshot.h"
 #include "data/store/store.h"
+#include "kube/client/object.h"
 #include "programs/agent/operations/operation.h"
 
 enum { LOWEST_PRIORITY = 19 };
@@ -48,6 +50,14 @@ static void pin_snapshot(struct operation *operation, const struct snapshot *sna
     (void)json_object_set_new(operation->result, "pin", json_string(text));
 }
 
+/* The restore of the pod checks the cache and mends it. Doing that twice would slow it down. */
+static bool precedes_restore(const struct operation *operation)
+{
+    const char *value = kube_annotation(operation->pod, ANNOTATION_PREFETCH);
+
+    return !value || text_equal(value, "true");
+}
+
 static int read_snapshot(struct operation *operation, const struct snapshot *snapshot,
                          struct error *error)
 {
@@ -63,7 +73,7 @@ static int read_snapshot(struct operation *operation, const struct snapshot *sna
     if (operation->caches_document)
         (void)snapshot_cache_document(snapshot);
     if (r == 0)
-        r = snapshot_prefetch(snapshot, NULL, error);
+        r = snapshot_prefetch(snapshot, precedes_restore(operation), NULL, error);
     if (r < 0)
         return r;
     if (into_memory && operation->settings->prefetch_pin_sec > 0)

@@ -29,7 +29,7 @@ int command_prefetch(const struct invocation *invocation, struct error *error)
     if (r < 0)
         return r;
     reporter_phase_begin(invocation->reporter, "read");
-    r = snapshot_prefetch(snapshot, &progress, error);
+    r = snapshot_prefetch(snapshot, false, &progress, error);
     if (r == 0 && pin_seconds > 0)
         r = snapshot_pin(snapshot, pin_seconds, PIN_PERCENT, error);
     seconds = clock_seconds_since(start);

@@ -47,9 +47,17 @@ static int read_from_mirror(struct registry *registry, size_t index, struct need
     return 0;
 }
 
+static int name_blob(const struct attempt *attempt, int result, struct error *error)
+{
+    return result < 0 ? error_wrap(error, result, "Can't read the object %s",
+                                   sha256_to_hex(&attempt->object.digest).text)
+                      : result;
+}
+
 static int download_blob(struct registry *registry, struct attempt *attempt, struct error *error)
 {
     struct needed needed = {attempt, attempt->offset, attempt->offset + attempt->length};
+    int r;
 
     if (attempt->fresh && attempt->failures == 0)
         spools_distrust(registry->spools, attempt);
@@ -59,8 +67,8 @@ static int download_blob(struct registry *registry, struct attempt *attempt, str
         else if (read_from_mirror(registry, i, &needed) < 0)
             return -ECANCELED;
     }
-    return needed.offset < needed.end ? blob_source_read(registry->origin.source, &needed, error)
-                                      : 0;
+    r = needed.offset < needed.end ? blob_source_read(registry->origin.source, &needed, error) : 0;
+    return name_blob(attempt, r, error);
 }
 
 static int store_blob(struct repository *origin, struct attempt *attempt, struct error *error)
@@ -83,7 +91,8 @@ static int registry_perform(struct backend *backend, struct attempt *attempt, st
     case TRANSFER_OBJECT_PUT:
         return store_blob(origin, attempt, error);
     case TRANSFER_OBJECT_HEAD:
-        return blob_find(origin, attempt, ACCESS_PULL, &attempt->object, error);
+        return name_blob(attempt, blob_find(origin, attempt, ACCESS_PULL, &attempt->object, error),
+                         error);
     case TRANSFER_TAG_GET:
         return registry_get_tag(origin, attempt, error);
     case TRANSFER_TAG_PUT:

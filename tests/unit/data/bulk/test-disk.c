@@ -157,7 +157,7 @@ static void shards_are_prefetched(void **state)
 {
     (void)state;
     drop_pages();
-    assert_int_equal(snapshot_prefetch(snapshot, NULL, NULL), 0);
+    assert_int_equal(snapshot_prefetch(snapshot, false, NULL, NULL), 0);
     for (uint64_t offset = 0; offset < (uint64_t)lseek(shard, 0, SEEK_END); offset += MIB)
         assert_true(page_is_cached(shard, offset));
 }

@@ -151,14 +151,13 @@ static void a_wrong_whole_pack_stays_out_of_the_cache(void **state)
     struct cache *cache = cache_open(&(struct cache_options){directory}, "s3://a");
     CLEANUP(free_blobs) struct blobs *blobs = packed_open(packed, cache);
     CLEANUP(cache_entry_close) struct cache_entry entry = {.fd = -1};
-    CLEANUP(error_done) struct error error = ERROR_INIT;
 
     (void)state;
     packed->packs[0][100] ^= 1;
-    assert_int_equal(packed_read_ahead(packed, blobs, &error), -EBADMSG);
-    assert_string_equal(error.code, "snapshot-damaged");
+    assert_int_equal(packed_read_ahead(packed, blobs, NULL), 0);
     assert_int_equal(cache_entry_find(cache, &packed->objects.packs[0], &entry), 0);
-    assert_int_equal(entry.present.count, 0);
+    assert_false(cache_entry_has(&entry, 100, 1));
+    assert_int_equal(packed_load(packed, blobs, NULL, NULL), -EBADMSG);
     packed->packs[0][100] ^= 1;
     assert_int_equal(packed_load(packed, blobs, NULL, NULL), 0);
 }
