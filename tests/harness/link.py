@@ -39,6 +39,8 @@ FAULTS = {
     "server-error": "500",
     "slow-down": "503 SlowDown",
     "expired": "the credentials have expired",
+    "denied": "403, for want of a right",
+    "archived": "the object is in an archive tier",
     "no-conditions": "If-None-Match is ignored",
     "no-ranges": "Range is ignored",
 }
@@ -46,6 +48,8 @@ REFUSALS = {  # status and code of S3, and those of a registry
     "server-error": (500, "InternalError", 500, "UNKNOWN"),
     "slow-down": (503, "SlowDown", 503, "UNAVAILABLE"),
     "expired": (400, "ExpiredToken", 401, "UNAUTHORIZED"),
+    "denied": (403, "AccessDenied", 403, "DENIED"),
+    "archived": (403, "InvalidObjectState", 409, "UNSUPPORTED"),
     "skewed": (403, "RequestTimeTooSkewed", None, None),
 }
 IGNORED_HEADERS = {"no-conditions": "if-none-match", "no-ranges": "range"}

@@ -21,6 +21,7 @@ suites += {
   'stores/test-lost-packs': {'long': true, 'also': 'sanitized'},
   'stores/test-node': {'long': true, 'also': 'sanitized'},
   'stores/test-outage': {'long': true},
+  'stores/test-prefetch': {'long': true},
   'stores/test-registry': {'also': 'sanitized'},
   'stores/test-registry-logins': {'also': 'sanitized'},
   'stores/test-registry-snapshots': {},
@@ -31,6 +32,7 @@ suites += {
   'stores/test-settings': {'also': 'sanitized'},
   'stores/test-sharing': {'long': true, 'also': 'sanitized'},
   'stores/test-tls': {},
+  'stores/test-unreadable': {'long': true, 'also': 'sanitized'},
   'stores/test-upload': {'long': true},
   'stores/test-versions': {'long': true, 'also': 'sanitized'},
 }

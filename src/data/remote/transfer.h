@@ -69,6 +69,14 @@ bool transfer_has_one_origin(const struct transfer *transfer);
 /* The only descriptor that a child of the caller has to keep open to use the transfer. */
 int transfer_fd(const struct transfer *transfer);
 
+/* Whether the store has answered, but refuses this very request. It may then still serve others:
+ * one object can be archived, locked or denied, or lie on a bad block of a disk. */
+static inline bool transfer_error_is_refusal(const struct error *error)
+{
+    return error_is(error, "store-refused") || error_is(error, "store-denied") ||
+           error_is(error, "store-folder");
+}
+
 /* --- many requests at a time --- */
 
 enum transfer_verb {

@@ -12,11 +12,18 @@
 #include "data/snapshot/copy-version.h"
 #include "data/snapshot/embedding.h"
 #include "data/store/group.h"
+#include "data/store/ops.h"
 #include "data/store/store.h"
 
 static int report_many_versions(struct error *error)
 {
     return error_set(error, "out-of-memory", ENOMEM, "Too many snapshots");
+}
+
+/* The tag of a deleted version may stay (tag_remove()). A failure shows again in the copy. */
+static bool may_be_version(struct store *store, const struct snapshot_name *name)
+{
+    return !store->ops->exists || store->ops->exists(store, name->id, name->version, NULL) != 0;
 }
 
 static int select_reference(const struct store_copy *copy, const char *reference,
@@ -25,16 +32,21 @@ static int select_reference(const struct store_copy *copy, const char *reference
     CLEANUP(store_page_done) struct store_page names = STORE_PAGE_INIT;
     CLEANUP(free_ptr) char *id = NULL, *version = NULL;
     const size_t before = selected->count;
+    size_t newest;
     int r = reference ? snapshot_reference_parse(reference, &id, &version, error) : 0;
 
     if (r == 0)
         r = store_names(copy->source, id, &names, error);
     if (r < 0)
         return r;
-    for (size_t i = 0; i < names.count; i++) {
+    newest = names.count;
+    while (!version && newest > 0 && !may_be_version(copy->source, &names.names[newest - 1]))
+        newest--;
+    for (size_t i = 0; i < newest; i++) {
         const struct snapshot_name *name = &names.names[i];
         bool wanted = version ? text_equal(name->version, version)
-                              : !id || copy->all_versions || i + 1 == names.count;
+                              : i + 1 == newest || ((!id || copy->all_versions) &&
+                                                    may_be_version(copy->source, name));
 
         if (wanted && store_page_add(selected, name->id, name->version) < 0)
             return report_many_versions(error);
@@ -102,6 +114,21 @@ static bool is_about_one_version(const struct error *error)
 
     return error_is_one_of(error, codes) || error_is_untrusted(error) || error_is_locked(error) ||
            error_is(error, "copy-unprotected");
+}
+
+/* A refusal may be that of the destination, which the next version would meet, too. */
+static bool may_copy_others(const struct store_copy *copy, const struct copied_version *failed)
+{
+    CLEANUP(snapshot_list_done) struct snapshot_list list = SNAPSHOT_LIST_INIT;
+
+    if (!transfer_error_is_refusal(&failed->error))
+        return is_about_one_version(&failed->error);
+    (void)store_list(copy->source, failed->id, &list, NULL);
+    for (size_t i = 0; i < list.count; i++) {
+        if (text_equal(list.entries[i].version, failed->version))
+            return list.entries[i].state == SNAPSHOT_UNREADABLE;
+    }
+    return false;
 }
 
 static int open_entry(const struct store_copy *copy, struct copied_version *entry,
@@ -207,7 +234,7 @@ static bool copy_members(const struct store_copy *copy, struct copied_version *m
     cause = &members[compared < count ? compared : copied];
     fail_entry(cause, r);
     fail_members(copy, members, count, copied, cause);
-    return is_about_one_version(&cause->error);
+    return may_copy_others(copy, cause);
 }
 
 /* Copies the last entry. Returns whether to continue with others. */
@@ -226,7 +253,7 @@ static bool copy_last_entry(const struct store_copy *copy, struct copy_report *r
     error_move(&members->error, &failure);
     fail_entry(members, r);
     fail_members(copy, members, report->count - first, 0, members);
-    return is_about_one_version(&members->error);
+    return may_copy_others(copy, members);
 }
 
 int store_copy_run(const struct store_copy *copy, struct copy_report *report, struct error *error)

@@ -117,17 +117,19 @@ static void choose_versions(const struct snapshot_entry *versions, size_t count,
         const struct snapshot_entry *entry = &versions[i - 1];
         const bool is_closed =
             entry->state == SNAPSHOT_LOCKED || entry->state == SNAPSHOT_UNTRUSTED;
+        /* It may be sound, so it goes only where a complete one would. */
+        const bool is_unreadable = entry->state == SNAPSHOT_UNREADABLE && entry->created;
         /* Without keys, an unsigned version looks complete. The keys may refuse it, though. */
         const size_t newer = complete[true] + (entry->is_protected ? 0 : complete[false]) +
-                             (entry->state == SNAPSHOT_COMPLETE ? 0 : locked);
+                             (entry->state == SNAPSHOT_COMPLETE || is_unreadable ? 0 : locked);
         bool recent = newer < options->keep && options->by_count;
 
         if (entry->state == SNAPSHOT_DAMAGED && !entry->orphaned)
             chosen[i - 1] = options->with_damaged && options->by_count && !recent;
-        if (entry->state != SNAPSHOT_COMPLETE && !entry->orphaned && !is_closed)
+        if (entry->state != SNAPSHOT_COMPLETE && !entry->orphaned && !is_closed && !is_unreadable)
             continue;
-        /* Only a snapshot that can be restored displaces another such one. One that is untrusted,
-         * or whose group is incomplete, displaces none. */
+        /* Only a snapshot that can be restored displaces another such one. One that is untrusted or
+         * unreadable, or whose group is incomplete, displaces none. */
         complete[entry->is_protected] += entry->state == SNAPSHOT_COMPLETE;
         locked += entry->state == SNAPSHOT_LOCKED;
         if (recent)

@@ -20,7 +20,7 @@ const char *snapshot_state_name(enum snapshot_state state)
     static const char *const names[] = {
         [SNAPSHOT_COMPLETE] = "complete",       [SNAPSHOT_DAMAGED] = "damaged",
         [SNAPSHOT_UNSUPPORTED] = "unsupported", [SNAPSHOT_LOCKED] = "locked",
-        [SNAPSHOT_UNTRUSTED] = "untrusted",
+        [SNAPSHOT_UNTRUSTED] = "untrusted",     [SNAPSHOT_UNREADABLE] = "unreadable",
     };
 
     return names[state];
@@ -157,6 +157,12 @@ static int check_files(struct store_version *version, const struct manifest *man
     return 0;
 }
 
+/* Garbage collection applies its rules to these snapshots, too, and needs their age. */
+static bool keeps_its_age(const struct snapshot_entry *entry, const struct error *problem)
+{
+    return entry->orphaned || error_is_untrusted(problem) || transfer_error_is_refusal(problem);
+}
+
 /* Describes an entry that the keys do not open. `error` has their reason, and keeps it unless the
  * version has a worse problem. */
 static int describe_closed_entry(struct store *store, struct snapshot_entry *entry, int refusal,
@@ -183,7 +189,7 @@ static int describe_closed_entry(struct store *store, struct snapshot_entry *ent
             r = group_check_snapshots(store, &group, error);
         entry->orphaned = error_is(error, "group-incomplete");
     }
-    if (r == 0 || entry->orphaned || error_is_untrusted(error))
+    if (r == 0 || keeps_its_age(entry, error))
         entry->created = text_copy(json_member_text(outline.json, "created"));
     return r < 0 ? r : refusal;
 }
@@ -216,8 +222,7 @@ static int describe_entry(struct store *store, struct snapshot_entry *entry, str
         if (r == 0)
             r = group_check_snapshots(store, &group, error);
         entry->orphaned = r < 0 && error_is(error, "group-incomplete");
-        /* Garbage collection also removes orphaned snapshots, and needs their age. */
-        if (r == 0 || entry->orphaned || error_is_untrusted(error))
+        if (r == 0 || keeps_its_age(entry, error))
             entry->created = text_copy(manifest->created);
     } else if (store->ops->stat(version, NULL, &size, NULL) == 0) {
         entry->bytes = size.bytes;
@@ -237,7 +242,7 @@ static bool is_about_snapshot(const struct store *store, const struct error *err
                                         NULL};
 
     return store->is_directory || error_is_one_of(error, codes) || error_is_locked(error) ||
-           error_is_untrusted(error);
+           error_is_untrusted(error) || transfer_error_is_refusal(error);
 }
 
 static enum snapshot_state state_of_problem(const struct error *problem)
@@ -246,6 +251,8 @@ static enum snapshot_state state_of_problem(const struct error *problem)
         return SNAPSHOT_LOCKED;
     if (error_is_untrusted(problem))
         return SNAPSHOT_UNTRUSTED;
+    if (transfer_error_is_refusal(problem))
+        return SNAPSHOT_UNREADABLE;
     return error_is(problem, "snapshot-version") ? SNAPSHOT_UNSUPPORTED : SNAPSHOT_DAMAGED;
 }
 
@@ -266,7 +273,7 @@ static int list_version(struct store *store, const struct snapshot_name *name,
         return 0;
     if (r < 0) {
         entry.state = state_of_problem(&problem);
-        entry.problem = entry.state == SNAPSHOT_LOCKED || entry.state == SNAPSHOT_UNTRUSTED
+        entry.problem = entry.state != SNAPSHOT_DAMAGED && entry.state != SNAPSHOT_UNSUPPORTED
                             ? text_format("%s [%s]", problem.message, problem.code)
                             : STEAL_PTR(problem.message);
     }

@@ -106,10 +106,13 @@ static int remove_expired_tag(struct collection *collection, struct tag *tag, st
     static const char *const refusals[] = {"store-refused", "store-denied", NULL};
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     struct gc_item item;
-    int r = collection->options->dry_run
-                ? 0
-                : transfer_delete_tag(collection->store->transfer, tag->name, &failure);
+    int r = 0;
 
+    /* Only trash keeps objects, and one without a date has been replaced already. */
+    if (!collection->options->dry_run)
+        r = tag->artifact.kind == KIND_TRASH && is_reported(&tag->artifact)
+                ? tag_remove(collection->store, tag->name, &failure)
+                : transfer_delete_tag(collection->store->transfer, tag->name, &failure);
     if (r < 0 && !error_is_one_of(&failure, refusals)) {
         error_move(error, &failure);
         return r;
@@ -244,6 +247,26 @@ static int report_freed(struct collection *collection, json_t *freed, struct err
     return add_item(collection, &item, error);
 }
 
+/* A rule of the store may keep objects, which is no failure. A missing right is one. */
+static int report_refused(struct collection *collection, struct sweep *sweep, struct error *error)
+{
+    CLEANUP(free_ptr) char *bytes = text_bytes(sweep->refused_bytes);
+    struct gc_item item;
+
+    if (error_is(&sweep->refusal, "store-refused")) {
+        if (!sweep->obstacle)
+            sweep->obstacle = text_format("the store keeps %s: %s", bytes, sweep->refusal.message);
+        return 0;
+    }
+    item = (struct gc_item){
+        .kind = GC_OBJECTS,
+        .id = text_copy(""),
+        .path = text_format("%s/_objects", collection->store->store.name),
+        .bytes = sweep->refused_bytes,
+        .problem = text_format("%s [%s]", sweep->refusal.message, sweep->refusal.code)};
+    return add_item(collection, &item, error);
+}
+
 static int free_objects(struct collection *collection, struct error *error)
 {
     const struct gc_options *options = collection->options;
@@ -262,6 +285,8 @@ static int free_objects(struct collection *collection, struct error *error)
                          options->purged_id ? 0 : gc_grace(options), options->dry_run, &sweep,
                          error);
     }
+    if (r == 0 && sweep.refusal.code)
+        r = report_refused(collection, &sweep, error);
     if (sweep.obstacle)
         collection->result->note =
             text_format("Unused objects remain: %s [objects-remain]", sweep.obstacle);
@@ -294,6 +319,8 @@ static uint64_t trim_cache_to(struct cache *cache, const struct tag_list *tags, 
         const struct artifact *artifact = &tags->tags[i].artifact;
         const struct sha256 document = version_digest(tags->tags[i].name, artifact);
 
+        if (tags->tags[i].refusal) /* it may need anything */
+            return cache_trim(cache, &(struct cache_trim){.dry_run = dry_run});
         (void)json_object_set(needed, sha256_to_hex(&document).text, json_true());
         for (size_t k = 0; tag_is_version(&tags->tags[i]) && k < artifact->layer_count; k++)
             (void)json_object_set(needed, sha256_to_hex(&artifact->layers[k].digest).text,
@@ -316,7 +343,7 @@ void object_trim_cache(struct store *base)
         tags_list(as_object_store(base), "", &tags, NULL) < 0)
         return;
     tags_select(&tags, is_not_auxiliary, NULL);
-    if (tags_read(as_object_store(base), &tags, NULL) == 0)
+    if (tags_read_available(as_object_store(base), &tags, NULL) == 0)
         (void)trim_cache_to(base->cache, &tags, false);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The object store: reads the tags and manifests of many versions in a few round trips, and looks
- * for missing objects if that takes only a few more. */
+ * for missing or unreadable objects if that takes only a few more. */
 #include <errno.h>
 #include <string.h>
 
@@ -15,10 +15,11 @@ enum {
 struct preloaded {
     unsigned users;
     struct tag_list tags;
-    struct object_batch manifests;
+    struct object_batch manifests, heads;
 
-    /* Maps: from names and from digests to positions in the above, and a set of digests. */
-    json_t *tag_positions, *manifest_positions, *missing;
+    /* Maps: from names and from digests to positions in the above. Of heads, only those that have
+     * failed. */
+    json_t *tag_positions, *manifest_positions, *failed_positions;
 };
 
 static json_t *lookup_digest(const json_t *map, const struct object *object)
@@ -91,11 +92,11 @@ static int find_missing(struct object_store *store, struct preloaded *preloaded,
                         struct error *error)
 {
     CLEANUP(transfer_listing_done) struct transfer_listing listing = TRANSFER_LISTING_INIT;
-    CLEANUP(object_batch_done) struct object_batch heads = OBJECT_BATCH_INIT;
+    struct object_batch *heads = &preloaded->heads;
     json_auto_t *present = json_object();
     int r;
 
-    if (!add_heads(&preloaded->tags, present, &heads)) {
+    if (!add_heads(&preloaded->tags, present, heads)) {
         if (is_registry(store))
             return 0;
         r = transfer_list_objects(store->transfer, &listing, error);
@@ -104,13 +105,14 @@ static int find_missing(struct object_store *store, struct preloaded *preloaded,
         for (size_t i = 0; i < listing.count; i++)
             (void)json_object_set_new(present, listing.entries[i].name,
                                       json_integer((json_int_t)listing.entries[i].bytes));
-        object_batch_done(&heads);
-        (void)add_heads(&preloaded->tags, present, &heads);
+        object_batch_done(heads);
+        (void)add_heads(&preloaded->tags, present, heads);
     }
-    r = object_batch_run(store, &heads, error);
-    for (size_t i = 0; r == 0 && i < heads.count; i++) {
-        if (heads.requests[i].request.result < 0)
-            add_object(preloaded->missing, &heads.requests[i].request.object, 0);
+    heads->takes_refusals = true;
+    r = object_batch_run(store, heads, error);
+    for (size_t i = 0; r == 0 && i < heads->count; i++) {
+        if (heads->requests[i].request.result < 0)
+            add_object(preloaded->failed_positions, &heads->requests[i].request.object, i);
     }
     return r;
 }
@@ -128,9 +130,10 @@ int object_preload(struct store *base, const struct snapshot_name *names, size_t
     }
     store->preloaded = preloaded = allocate(sizeof *preloaded);
     *preloaded = (struct preloaded){.users = 1,
+                                    .manifests.takes_refusals = true,
                                     .tag_positions = json_object(),
                                     .manifest_positions = json_object(),
-                                    .missing = json_object()};
+                                    .failed_positions = json_object()};
     for (size_t i = 0; i < count; i++) {
         char *name;
 
@@ -140,7 +143,7 @@ int object_preload(struct store *base, const struct snapshot_name *names, size_t
                                   json_integer((json_int_t)preloaded->tags.count));
         tag_list_add(&preloaded->tags, name);
     }
-    r = tags_read(store, &preloaded->tags, error);
+    r = tags_read_available(store, &preloaded->tags, error);
     if (r == 0)
         r = preload_manifests(store, preloaded, error);
     if (r == 0 && with_files)
@@ -158,9 +161,10 @@ void object_unload(struct store *base)
         return;
     tag_list_done(&preloaded->tags);
     object_batch_done(&preloaded->manifests);
+    object_batch_done(&preloaded->heads);
     json_decref(preloaded->tag_positions);
     json_decref(preloaded->manifest_positions);
-    json_decref(preloaded->missing);
+    json_decref(preloaded->failed_positions);
     free(preloaded);
     as_object_store(base)->preloaded = NULL;
 }
@@ -190,7 +194,10 @@ const char *preloaded_manifest(const struct object_store *store, const struct ob
     return sha256_equal(&digest, &object->digest) ? text->data : NULL;
 }
 
-bool preloaded_as_missing(const struct object_store *store, const struct object *object)
+const struct error *preloaded_failure(const struct object_store *store, const struct object *object)
 {
-    return store->preloaded && lookup_digest(store->preloaded->missing, object);
+    const struct preloaded *preloaded = store->preloaded;
+    const json_t *position = preloaded ? lookup_digest(preloaded->failed_positions, object) : NULL;
+
+    return position ? &preloaded->heads.requests[json_integer_value(position)].request.error : NULL;
 }

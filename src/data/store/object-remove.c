@@ -99,7 +99,7 @@ static int delete_if_unchanged(struct object_store *store, const struct tag *ver
         r = tag_write(store, version->name,
                       &(struct artifact){.kind = KIND_TRASH, .token = artifact_token_new()}, error);
     if (r == 0)
-        r = transfer_delete_tag(store->transfer, version->name, error);
+        r = tag_remove(store, version->name, error);
     if (r == 0 && !shared)
         parts_remove(store, again.tags);
     return r < 0 ? r : 1;

@@ -70,13 +70,16 @@ static int check_wait(const struct object_store *store, uint64_t begun_usec, str
                      store->store.name, seconds);
 }
 
-static int check_answer(struct object_request *request, struct error *error)
+static int check_answer(const struct object_batch *batch, struct object_request *request,
+                        struct error *error)
 {
     struct transfer_request *base = &request->request;
 
     if (request->overflow < 0)
         return error_set(error, "out-of-memory", ENOMEM, "No memory for an answer of the store");
-    if (base->result == 0 || base->result == -ENOENT || error_is(&base->error, "snapshot-damaged"))
+    if (base->result == 0 || base->result == -ENOENT ||
+        error_is(&base->error, "snapshot-damaged") ||
+        (batch->takes_refusals && transfer_error_is_refusal(&base->error)))
         return 0;
     error_move(error, &base->error);
     return base->result;
@@ -100,7 +103,7 @@ int object_batch_run(struct object_store *store, struct object_batch *batch, str
 
         if (request) {
             done++;
-            r = check_answer((struct object_request *)request, error);
+            r = check_answer(batch, (struct object_request *)request, error);
         }
         if (r == 0 && done < batch->count)
             r = check_wait(store, begun, error);

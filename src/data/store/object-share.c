@@ -87,7 +87,7 @@ int object_find_parents(struct object_store *store, const char *id, const struct
             tag_list_add(&tags, name);
     }
     if (r == 0)
-        r = tags_read(store, &tags, error);
+        r = tags_read_available(store, &tags, error);
     (void)object_limit_wait(store, former);
     if (r < 0)
         return r;

@@ -29,9 +29,11 @@ int tags_survey(struct object_store *store, struct tag_list *tags, struct error 
 
     tags_select(tags, is_not_trash, NULL);
     if (r == 0)
-        r = tags_read(store, tags, error);
+        r = tags_read_available(store, tags, error);
     if (r == 0)
-        r = tags_load(store, TRASH_PREFIX, &trash, error);
+        r = tags_list(store, TRASH_PREFIX, &trash, error);
+    if (r == 0)
+        r = tags_read_available(store, &trash, error);
     for (size_t i = 0; r == 0 && i < trash.count; i++) {
         tag_list_add(tags, NULL);
         tags->tags[tags->count - 1] = trash.tags[i];
@@ -53,6 +55,9 @@ static void spare_needed_objects(const struct tag_list *tags, json_t *candidates
 static char *find_unknown_tag(const struct tag_list *tags)
 {
     for (size_t i = 0; i < tags->count; i++) {
+        if (tags->tags[i].refusal)
+            return text_format("the tag '%s' is unreadable, and may need them: %s",
+                               tags->tags[i].name, tags->tags[i].problem);
         if (tags->tags[i].exists && tags->tags[i].artifact.kind >= KIND_LATER)
             return text_format("the tag '%s' is damaged or of another program, and may need them",
                                tags->tags[i].name);
@@ -92,11 +97,20 @@ static int list_old_objects(struct object_store *store, uint64_t grace, json_t *
     return r;
 }
 
+static void record_refusal(struct sweep *sweep, struct transfer_request *request)
+{
+    sweep->refused_bytes += request->object.bytes;
+    if (sweep->refusal.code && !error_is(&sweep->refusal, "store-refused"))
+        return;
+    error_done(&sweep->refusal);
+    error_move(&sweep->refusal, &request->error);
+}
+
 /* Deletes some of the candidates, and moves them to the result. */
 static int delete_some(struct object_store *store, json_t *candidates, struct sweep *sweep,
                        struct error *error)
 {
-    CLEANUP(object_batch_done) struct object_batch batch = OBJECT_BATCH_INIT;
+    CLEANUP(object_batch_done) struct object_batch batch = {.takes_refusals = true};
     unsigned former = object_limit_wait(store, DELETE_SECONDS);
     const char *name;
     json_t *bytes;
@@ -114,9 +128,13 @@ static int delete_some(struct object_store *store, json_t *candidates, struct sw
     r = object_batch_run(store, &batch, error);
     (void)object_limit_wait(store, former);
     for (size_t i = 0; r == 0 && i < batch.count; i++) {
-        struct sha256_hex hex = sha256_to_hex(&batch.requests[i].request.object.digest);
+        struct transfer_request *request = &batch.requests[i].request;
+        struct sha256_hex hex = sha256_to_hex(&request->object.digest);
 
-        (void)json_object_set(sweep->removed, hex.text, json_object_get(candidates, hex.text));
+        if (transfer_error_is_refusal(&request->error))
+            record_refusal(sweep, request);
+        else
+            (void)json_object_set(sweep->removed, hex.text, json_object_get(candidates, hex.text));
         (void)json_object_del(candidates, hex.text);
     }
     return r;
@@ -205,5 +223,6 @@ void sweep_done(struct sweep *sweep)
 {
     json_decref(sweep->removed);
     free(sweep->obstacle);
+    error_done(&sweep->refusal);
     *sweep = SWEEP_INIT;
 }

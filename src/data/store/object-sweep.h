@@ -10,14 +10,16 @@
 #include "data/store/object.h"
 
 struct sweep {
-    json_t *removed; /* the sizes of the objects, by their hexadecimal digests */
-    char *obstacle;  /* why other objects remain that could go; else NULL */
+    json_t *removed;        /* the sizes of the objects, by their hexadecimal digests */
+    char *obstacle;         /* why other objects remain that could go; else NULL */
+    uint64_t refused_bytes; /* of the objects that the store has not let go */
+    struct error refusal;   /* for one of them; a missing right comes first */
 };
 
 #define SWEEP_INIT ((struct sweep){0})
 
 /* Reads all tags, into an empty list. A version that is deleted meanwhile is there as itself or as
- * trash. */
+ * trash. It has those that the store refuses, too (tags_read_available()). */
 int tags_survey(struct object_store *store, struct tag_list *tags, struct error *error);
 
 /* `tags`: a recent survey, without what the collection removes. Objects that are younger than

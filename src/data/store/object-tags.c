@@ -72,6 +72,7 @@ static void forget_document(struct tag *tag)
     free(STEAL_PTR(tag->problem));
     artifact_done(&tag->artifact);
     tag->exists = false;
+    tag->refusal = NULL;
     tag->parts = (struct artifact_token){0};
 }
 
@@ -180,10 +181,27 @@ void tag_take_document(struct tag *tag, const char *document, size_t length)
         tag->artifact.layer_count = 0;
 }
 
-int tags_read(struct object_store *store, struct tag_list *list, struct error *error)
+static void take_tag_answer(struct tag *tag, const struct object_request *request)
+{
+    const struct error *failure = &request->request.error;
+
+    if (request->request.result == -ENOENT) {
+        forget_document(tag);
+    } else if (transfer_error_is_refusal(failure)) {
+        forget_document(tag);
+        tag->exists = true;
+        tag->problem = text_copy(failure->message);
+        tag->refusal = failure->code;
+    } else {
+        tag_take_document(tag, request->answer.data, request->answer.length);
+    }
+}
+
+static int read_tag_documents(struct object_store *store, struct tag_list *list,
+                              bool takes_refusals, struct error *error)
 {
     for (size_t first = 0; first < list->count; first += TAGS_AT_ONCE) {
-        CLEANUP(object_batch_done) struct object_batch batch = OBJECT_BATCH_INIT;
+        CLEANUP(object_batch_done) struct object_batch batch = {.takes_refusals = takes_refusals};
         int r;
 
         for (size_t i = first; i < list->count && batch.count < TAGS_AT_ONCE; i++)
@@ -191,20 +209,24 @@ int tags_read(struct object_store *store, struct tag_list *list, struct error *e
         r = object_batch_run(store, &batch, error);
         if (r < 0)
             return r;
-        for (size_t i = 0; i < batch.count; i++) {
-            const struct object_request *request = &batch.requests[i];
-
-            if (request->request.result == -ENOENT)
-                forget_document(&list->tags[first + i]);
-            else
-                tag_take_document(&list->tags[first + i], request->answer.data,
-                                  request->answer.length);
-        }
+        for (size_t i = 0; i < batch.count; i++)
+            take_tag_answer(&list->tags[first + i], &batch.requests[i]);
         r = parts_resolve(store, list->tags + first, batch.count, error);
         if (r < 0)
             return r;
     }
     return 0;
+}
+
+int tags_read(struct object_store *store, struct tag_list *list, struct error *error)
+{
+    return read_tag_documents(store, list, false, error);
+}
+
+/* A registry has no rights for single tags, and its parts count as unused without their index. */
+int tags_read_available(struct object_store *store, struct tag_list *list, struct error *error)
+{
+    return read_tag_documents(store, list, !is_registry(store), error);
 }
 
 int tags_load(struct object_store *store, const char *prefix, struct tag_list *list,
@@ -258,6 +280,20 @@ int tag_give_up(struct object_store *store, const char *name, enum artifact_kind
     if (error_is(&failure, "store-refused") || error_is(&failure, "store-denied"))
         return tag_write(store, name,
                          &(struct artifact){.kind = kind, .token = artifact_token_new()}, error);
+    if (r < 0)
+        error_move(error, &failure);
+    return r;
+}
+
+int tag_remove(struct object_store *store, const char *name, struct error *error)
+{
+    CLEANUP(error_done) struct error failure = ERROR_INIT;
+    int r = transfer_delete_tag(store->transfer, name, &failure);
+
+    if (error_is(&failure, "store-refused") && !is_registry(store) &&
+        tag_write(store, name,
+                  &(struct artifact){.kind = KIND_TRASH, .token = artifact_token_new()}, NULL) == 0)
+        return 0;
     if (r < 0)
         error_move(error, &failure);
     return r;

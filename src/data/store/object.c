@@ -75,6 +75,8 @@ static int find_snapshot_tag(struct object_store *store, const char *id, const c
     location = tag_location(store, name);
     if (!tag_is_version(tag))
         return store_missing(&store->store, id, version, error);
+    if (tag->refusal)
+        return error_set(error, tag->refusal, EIO, "%s", tag->problem);
     if (tag->problem)
         return error_set(error, "snapshot-damaged", EBADMSG, "%s: %s", location, tag->problem);
     if (tag->artifact.kind == KIND_LATER)
@@ -158,7 +160,11 @@ static int fetch_manifest(struct object_store *store, const struct object *objec
                 : error_set(error, "snapshot-damaged", EBADMSG,
                             "'" SNAPSHOT_MANIFEST "' has %" PRIu64 " bytes", object->bytes);
 
-    return r == -ENOENT ? version_unreadable(SNAPSHOT_MANIFEST, r, error) : r;
+    if (r != -ENOENT)
+        return r;
+    return error_set(error, "snapshot-damaged", ENOENT,
+                     "'" SNAPSHOT_MANIFEST "' is missing in the store (the object %s)",
+                     sha256_to_hex(&object->digest).text);
 }
 
 static int parse_encrypted_manifest(const struct data_key *key, const void *data, size_t length,
@@ -192,15 +198,20 @@ static int object_manifest(struct store_version *version, struct manifest **ret_
 static int object_check(struct store *store, const struct snapshot_objects *objects,
                         struct error *error)
 {
+    const struct error *refusal = NULL;
+
     for (size_t i = 0; i < snapshot_objects_count(objects); i++) {
         const struct object *object = snapshot_object_at(objects, i);
+        const struct error *failure = preloaded_failure(as_object_store(store), object);
 
-        if (preloaded_as_missing(as_object_store(store), object))
+        if (failure && transfer_error_is_refusal(failure))
+            refusal = refusal ? refusal : failure;
+        else if (failure)
             return error_set(error, "snapshot-damaged", ENOENT,
                              "The object sha256:%s is missing, or has another size",
                              sha256_to_hex(&object->digest).text);
     }
-    return 0;
+    return refusal ? error_set(error, refusal->code, EIO, "%s", refusal->message) : 0;
 }
 
 static int object_stat(struct store_version *version, const char *path, struct store_stat *ret_stat,

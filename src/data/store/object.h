@@ -41,7 +41,8 @@ enum { CLEANUP_SECONDS = 10 /* for each request that undoes something */ };
 struct tag {
     char *name;
     bool exists;
-    char *problem; /* NULL, unless its document is invalid */
+    char *problem;       /* NULL, unless its document is invalid or refused */
+    const char *refusal; /* the code with which the store refuses to deliver it, or NULL */
     struct sha256 digest;
     struct artifact artifact;    /* KIND_FOREIGN if it is missing or invalid */
     struct artifact_token parts; /* empty, unless the tag has an index (object-parts.h) */
@@ -102,6 +103,7 @@ struct object_request {
 struct object_batch {
     struct object_request *requests;
     size_t count;
+    bool takes_refusals; /* transfer_error_is_refusal() does not end it */
 };
 
 #define OBJECT_BATCH_INIT ((struct object_batch){0})
@@ -160,7 +162,11 @@ void tag_take_document(struct tag *tag, const char *document, size_t length);
 /* Reads the documents of all tags in the list, or reads them again. */
 int tags_read(struct object_store *store, struct tag_list *list, struct error *error);
 
-/* Both of the above, and the same for one name, into empty lists. */
+/* The same for work that goes on without some of them. A tag that a bucket or a folder refuses is
+ * then like one with an invalid document, and has a `refusal`. */
+int tags_read_available(struct object_store *store, struct tag_list *list, struct error *error);
+
+/* tags_list() and tags_read(), and the same for one name, into empty lists. */
 int tags_load(struct object_store *store, const char *prefix, struct tag_list *list,
               struct error *error);
 int tag_load(struct object_store *store, const char *name, struct tag_list *list,
@@ -179,6 +185,10 @@ int tag_write(struct object_store *store, const char *name, const struct artifac
 int tag_give_up(struct object_store *store, const char *name, enum artifact_kind kind,
                 struct error *error);
 
+/* Deletes a tag. One that a bucket has to keep, such as a blob of Azure that has snapshots, gets a
+ * document that has expired instead, and so needs no objects any more. */
+int tag_remove(struct object_store *store, const char *name, struct error *error);
+
 /* Whether its document is that of a snapshot, or may be. */
 bool tag_is_version(const struct tag *tag);
 
@@ -196,8 +206,9 @@ void object_unload(struct store *store);
 const struct tag *preloaded_tag(const struct object_store *store, const char *name);
 const char *preloaded_manifest(const struct object_store *store, const struct object *object);
 
-/* Whether the store is known to lack the object. */
-bool preloaded_as_missing(const struct object_store *store, const struct object *object);
+/* Returns why the store has not confirmed the object, or NULL. */
+const struct error *preloaded_failure(const struct object_store *store,
+                                      const struct object *object);
 
 /* --- sharing (object-share.c) --- */
 

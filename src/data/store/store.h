@@ -124,6 +124,7 @@ enum snapshot_state {
     SNAPSHOT_UNSUPPORTED, /* this program does not know the format */
     SNAPSHOT_LOCKED,      /* it is encrypted, and its key is not configured */
     SNAPSHOT_UNTRUSTED,   /* the keys refuse it, so nothing of it was read */
+    SNAPSHOT_UNREADABLE,  /* an object store refuses to deliver some of it, which may be sound */
 };
 
 struct snapshot_entry {
@@ -131,7 +132,7 @@ struct snapshot_entry {
     char *version;
     enum snapshot_state state;
     char *problem;     /* error message; NULL if complete */
-    char *created;     /* NULL if unsupported, or damaged but not orphaned */
+    char *created;     /* NULL if unknown or unsupported, or damaged but not orphaned */
     bool orphaned;     /* it counts as damaged, because another snapshot of its group is missing */
     bool is_protected; /* it has a signature or is encrypted, and the keys do not refuse it */
     uint64_t bytes;    /* from the manifest, or the size of all files if that can't be read */
@@ -151,7 +152,7 @@ struct snapshot_list {
 
 #define SNAPSHOT_LIST_INIT ((struct snapshot_list){0})
 
-/* "complete", "damaged", "unsupported", "locked", "untrusted". */
+/* "complete", "damaged", "unsupported", "locked", "untrusted", "unreadable". */
 const char *snapshot_state_name(enum snapshot_state state);
 
 /* Returns 1 if the store has this version, which may be damaged, 0 if not, or a negative errno. */

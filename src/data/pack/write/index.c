@@ -227,6 +227,7 @@ struct table_download {
     char *tables[PARENTS_MAXIMUM];
     struct table_range *ranges;
     size_t count;
+    bool has_refusals;
 };
 
 static void table_download_done(struct table_download *download)
@@ -270,8 +271,7 @@ static int request_table(struct table_download *download, struct transfer_channe
 static int fetch_tables(const struct parent_list *list, struct transfer *transfer,
                         struct table_download *download, struct error *error)
 {
-    static const char *const harmless[] = {"store-not-found", "snapshot-damaged", "store-denied",
-                                           "store-refused", NULL};
+    static const char *const harmless[] = {"store-not-found", "snapshot-damaged", NULL};
     CLEANUP(free_transfer_channel) struct transfer_channel *channel = NULL;
     int r = transfer_channel_new(transfer, &channel, error);
 
@@ -283,7 +283,9 @@ static int fetch_tables(const struct parent_list *list, struct transfer *transfe
         struct transfer_request *request = transfer_complete(channel, -1);
 
         left -= request != NULL;
-        if (request && request->result < 0 && !error_is_one_of(&request->error, harmless)) {
+        if (request && transfer_error_is_refusal(&request->error)) {
+            download->has_refusals = true;
+        } else if (request && request->result < 0 && !error_is_one_of(&request->error, harmless)) {
             error_move(error, &request->error);
             r = request->result;
         }
@@ -323,6 +325,7 @@ int parents_load(const struct parent_list *list, struct transfer *transfer,
                                           allocate(TABLE_RANGES_MAXIMUM * sizeof *download.ranges)};
     int r = list->count > 0 ? fetch_tables(list, transfer, &download, error) : 0;
 
+    index->has_refusals |= download.has_refusals;
     for (size_t i = 0; r == 0 && i < list->count; i++) {
         CLEANUP(chunk_table_done) struct chunk_table table = CHUNK_TABLE_INIT;
         const bool valid = parse_parent_table(&list->parents[i], key, download.tables[i], &table);

@@ -32,6 +32,7 @@ struct chunk_index {
     size_t chunk_count;
     struct indexed_pack *packs;
     size_t pack_count;
+    bool has_refusals; /* the store has an object of another snapshot, and does not deliver it */
 
     json_t *positions; /* of the packs of other snapshots, by digest */
     uint32_t *slots;   /* a hash table of positions in `chunks` */
@@ -65,8 +66,8 @@ void parents_limit(struct parent_list *list, uint64_t bytes);
 /* Returns the size of a snapshot from which on parents_limit() keeps all of them. */
 uint64_t parents_break_even_bytes(const struct parent_list *list);
 
-/* Fetches the tables, and adds their chunks. Leaves out one that is missing or damaged, or has
- * another key. Codes of data/remote/transfer.h, "out-of-memory". */
+/* Fetches the tables, and adds their chunks. Leaves out one that is missing, damaged or refused, or
+ * has another key. Codes of data/remote/transfer.h, "out-of-memory". */
 int parents_load(const struct parent_list *list, struct transfer *transfer,
                  const struct data_key *key, struct chunk_index *index, struct error *error);
 

@@ -30,6 +30,8 @@ struct upload_job {
     enum upload_kind kind;
     struct pending_pack pending; /* only its object and its position, unless it is a new pack */
     enum compression compression;
+    bool salted;
+    bool replaces; /* a copy that the store has, and does not deliver */
     int spool;
     unsigned users; /* of a new pack: its upload, and the cache */
     struct upload_body body;
@@ -67,6 +69,7 @@ static void run_encode_job(void *context, struct pool_job *job)
     struct upload_job *pack = UPLOAD_OF(job, job);
 
     encoding.compression = pack->compression;
+    encoding.salted = pack->salted;
     pack->request.result =
         pending_pack_encode(&pack->pending, &encoding, pack->spool, &pack->request.error);
 }
@@ -89,15 +92,14 @@ int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, u
     struct uploader *uploader = *ret_uploader = allocate(sizeof *uploader);
     int r;
 
-    *uploader = (struct uploader){
-        .setup = setup,
-        .encoding = {.directory = setup->directory, .key = setup->key, .salted = !setup->search},
-        .plan = plan,
-        .event = event,
-        .spool = spool_for_threads(threads),
-        .threads = threads,
-        .idle = setup->idle,
-        .requested = json_object()};
+    *uploader = (struct uploader){.setup = setup,
+                                  .encoding = {.directory = setup->directory, .key = setup->key},
+                                  .plan = plan,
+                                  .event = event,
+                                  .spool = spool_for_threads(threads),
+                                  .threads = threads,
+                                  .idle = setup->idle,
+                                  .requested = json_object()};
     r = transfer_channel_new(setup->transfer, &uploader->channel, error);
     if (r == 0)
         r = thread_pool_start(threads, setup->idle, event, run_encode_job, uploader,
@@ -188,6 +190,8 @@ static int start_encoding(struct uploader *uploader, struct error *error)
         if (!pack)
             return report_too_many(error);
         pack->compression = choose_compression(uploader, pending);
+        /* The same chunks would give the same pack as one that is archived. */
+        pack->salted = !uploader->setup->search || uploader->plan->index.has_refusals;
         pack->pending = plan_take_pack(uploader->plan);
         pack->spool = steal_fd(&fd);
         thread_pool_add(uploader->encoders, &pack->job);
@@ -355,6 +359,32 @@ static int handle_wrong_read(struct uploader *uploader, struct upload_job *uploa
                      sha256_to_hex(&upload->pending.object.digest).text);
 }
 
+/* The store refuses to read or to replace a pack that an earlier snapshot has left there. Its
+ * chunks go into other packs. Where it is too late for that, it is sent again. */
+static int handle_refused_pack(struct uploader *uploader, struct upload_job *upload,
+                               struct error *error)
+{
+    uploader->plan->index.has_refusals = true;
+    if (upload->replaces)
+        return error_set(error, "store-not-found", ENOENT,
+                         "The store neither delivers nor replaces the object %s. Try again with "
+                         "--no-share: %s",
+                         sha256_to_hex(&upload->pending.object.digest).text,
+                         upload->request.error.message);
+    upload->replaces = true;
+    return upload_missing(uploader, upload, error);
+}
+
+/* A new pack with a salt can't be in the store, and the right to write is not one of an object. */
+static bool is_earlier_pack_refused(const struct upload_job *upload)
+{
+    const struct transfer_request *request = &upload->request;
+
+    if (request->verb == TRANSFER_OBJECT_PUT)
+        return upload->replaces && error_is(&request->error, "store-refused");
+    return !upload->salted && transfer_error_is_refusal(&request->error);
+}
+
 static int continue_upload(struct uploader *uploader, struct upload_job *upload,
                            struct error *error)
 {
@@ -364,12 +394,18 @@ static int continue_upload(struct uploader *uploader, struct upload_job *upload,
     upload_body_done(&upload->body);
     if (has_read_other_bytes(upload))
         return handle_wrong_read(uploader, upload, error);
-    if (!sent && upload->wrong_reads < TRANSFER_GET_ATTEMPTS &&
+    if (!sent && !upload->replaces && upload->wrong_reads < TRANSFER_GET_ATTEMPTS &&
         (request->result == -ENOENT || error_is(&request->error, "snapshot-damaged")))
         return upload_missing(uploader, upload, error);
+    if (is_earlier_pack_refused(upload))
+        return handle_refused_pack(uploader, upload, error);
     if (request->result < 0) {
         error_move(error, &request->error);
         return request->result;
+    }
+    if (sent && upload->replaces) { /* a new blob may inherit the tier of the old one */
+        submit_upload(uploader, upload, TRANSFER_OBJECT_HEAD);
+        return 0;
     }
     if (sent ? upload->wrong_reads > 0
              : request->verb == TRANSFER_OBJECT_HEAD && uploader->setup->distrusts)
@@ -378,7 +414,7 @@ static int continue_upload(struct uploader *uploader, struct upload_job *upload,
         record_shared_pack(uploader, upload, PACK_SHARED);
     if (upload->kind != UPLOAD_PACK)
         return 0;
-    if (!sent && upload->wrong_reads < TRANSFER_GET_ATTEMPTS)
+    if (!sent && !upload->replaces && upload->wrong_reads < TRANSFER_GET_ATTEMPTS)
         atomic_fetch_add(uploader->setup->skipped, upload->pending.object.bytes);
     end_use_of_pack(uploader, upload);
     return 0;

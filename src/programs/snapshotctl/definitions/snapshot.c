@@ -26,7 +26,7 @@ const struct command list_definition = {
         "ID, lists only the versions of that snapshot, and fails if it does not exist. A snapshot "
         "is complete if all its files exist and have the right size; `verify` also checks their "
         "contents. It is locked if its encryption key is not configured, and untrusted if the keys "
-        "refuse it.",
+        "refuse it. It is unreadable if an object store refuses to deliver a part of it.",
     .operand = {.name = "ID", .minimum = 0, .maximum = 1, .completion = COMPLETE_SNAPSHOT},
     .examples = list_examples,
     .in_cluster = &list_in_cluster,
@@ -109,7 +109,7 @@ const struct command prefetch_definition = {
         "A restore is no faster than the disk that holds the snapshot. This command reads "
         "all files into the page cache of the kernel. They stay there until other "
         "programs need the memory. A snapshot in an object store is fetched into the cache "
-        "(--cache).",
+        "(--cache), and what is there already is checked and mended.",
     .operand = OPERAND_SNAPSHOT,
     .options = prefetch_options,
     .examples = prefetch_examples,
@@ -306,7 +306,7 @@ const struct command gc_definition = {
         "--keep, --older-than or --max-size, also deletes old versions of snapshots. "
         "Damaged snapshots stay until you delete them by name. So do snapshots of workloads that "
         "`snapshotctl ps` lists as saved, because they are the only copies. With --keep, a version "
-        "that is locked or untrusted never displaces one that can be restored.",
+        "that is locked, untrusted or unreadable never displaces one that can be restored.",
     .options = gc_options,
     .examples = gc_examples,
     .in_cluster = &gc_in_cluster,

@@ -55,6 +55,9 @@ static int find_object_file(int directory, const char *name, const struct attemp
                                : volume_error(error, errno, "Can't look at the file");
     if (!S_ISREG(st.st_mode))
         return error_set(error, "store-not-found", ENOENT, "It is not a regular file");
+    if (attempt->verb == TRANSFER_OBJECT_HEAD && faccessat(directory, name, R_OK, AT_EACCESS) < 0 &&
+        errno == EACCES)
+        return volume_error(error, errno, "Can't read the file");
     if ((uint64_t)st.st_size == attempt->object.bytes)
         return 0;
     return attempt->verb == TRANSFER_OBJECT_GET
