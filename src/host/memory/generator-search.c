@@ -40,8 +40,6 @@ static const struct {
     {"*/libpypy*.so", "PyPy"},
     {"*python2.7", "Python 2"},
     {"*/libpython2.*", "Python 2"},
-    {"*python3.[0-9][0-9]t", "free-threaded Python"},
-    {"*/libpython3.[0-9][0-9]t.*", "free-threaded Python"},
 };
 
 /* Where the threads and the helper have seen generators. This is in shared memory. */

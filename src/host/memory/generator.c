@@ -11,6 +11,7 @@ enum {
     NID_AES_128_CTR = 904,
     NID_AES_256_CTR = 906,
     BASE_CLASSES_MAXIMUM = 16,
+    FREE_THREADED = 16, /* each object of such a Python begins with so many more bytes */
 };
 
 /* The middle of a generator (DRBG) of OpenSSL 1.1.1, 3 or 4. Before each use, it compares `fork_id`
@@ -33,12 +34,13 @@ struct openssl_generator {
 
 /* An object of CPython's class _random.Random. Its state follows. */
 struct python_generator {
-    uint32_t references, flags;
+    uint32_t padding, local_references; /* only in free-threaded builds */
+    uint32_t references, flags;         /* there, the two lowest bits are no references */
     uint64_t type;
     uint32_t used, first_word;
 };
 
-/* The part of a class that all versions of CPython 3 with a global lock have in common. */
+/* The part of a class that all versions of CPython 3 have in common. */
 struct python_class {
     uint64_t head[3], name, slots[28], base;
 };
@@ -88,7 +90,7 @@ static bool may_be_pointer(uint64_t word)
     return (word & 0xffff000000000007) == 0 && word >= 1 << 16;
 }
 
-static bool is_class_of_generators(const struct memory_view *view, uint64_t type)
+static bool is_class_of_generators(const struct memory_view *view, uint64_t type, size_t offset)
 {
     static const char expected[] = "_random.Random";
 
@@ -96,7 +98,7 @@ static bool is_class_of_generators(const struct memory_view *view, uint64_t type
         struct python_class found;
         char name[sizeof expected];
 
-        if (!memory_view_read(view, type, &found, sizeof found))
+        if (!memory_view_read(view, type + offset, &found, sizeof found))
             return false;
         if (memory_view_read(view, found.name, name, sizeof name) &&
             memcmp(name, expected, sizeof name) == 0)
@@ -104,6 +106,15 @@ static bool is_class_of_generators(const struct memory_view *view, uint64_t type
         type = found.base;
     }
     return false;
+}
+
+static bool is_living_generator(const struct memory_view *view,
+                                const struct python_generator *object)
+{
+    if (is_class_of_generators(view, object->type, 0))
+        return object->references > 0;
+    return (object->local_references > 0 || object->references >> 2 > 0) &&
+           is_class_of_generators(view, object->type, FREE_THREADED);
 }
 
 static bool has_zero_word(const struct twister *state)
@@ -124,7 +135,7 @@ static enum generator_kind read_python(const struct memory_view *view, uint64_t 
     bool is_whole;
 
     if (!memory_view_read(view, start, &found, sizeof found) || found.used > TWISTER_LENGTH ||
-        found.references == 0 || !may_be_pointer(found.type))
+        !may_be_pointer(found.type))
         return GENERATOR_NONE;
     generator->address = start + offsetof(struct python_generator, first_word);
     generator->used = found.used;
@@ -134,7 +145,7 @@ static enum generator_kind read_python(const struct memory_view *view, uint64_t 
     is_whole = twister_is_whole(&generator->state);
     generator->twisting = !is_whole;
     /* While a thread twists or seeds the state, all words count as used. */
-    if ((!is_whole && found.used != TWISTER_LENGTH) || !is_class_of_generators(view, found.type))
+    if ((!is_whole && found.used != TWISTER_LENGTH) || !is_living_generator(view, &found))
         return GENERATOR_NONE;
     return is_whole || twister_undo_partial(&generator->state) ? GENERATOR_PYTHON
                                                                : GENERATOR_PYTHON_SEEDING;

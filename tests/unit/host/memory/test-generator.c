@@ -15,12 +15,14 @@
 
 enum { LENGTH = TWISTER_LENGTH };
 
-static const uint64_t base_class[33] = {[3] = (uintptr_t) "_random.Random"};
-static const uint64_t subclass[33] = {[3] = (uintptr_t) "Random", [32] = (uintptr_t)base_class};
-static const uint64_t other_class[33] = {[3] = (uintptr_t) "_random.Randomly"};
+static const uint64_t base_class[35] = {[3] = (uintptr_t) "_random.Random"};
+static const uint64_t subclass[35] = {[3] = (uintptr_t) "Random", [32] = (uintptr_t)base_class};
+static const uint64_t other_class[35] = {[3] = (uintptr_t) "_random.Randomly"};
 
 struct object {
-    _Alignas(16) uint64_t references;
+    _Alignas(16) uint32_t owner[3];
+    uint32_t local_references;
+    uint64_t references;
     const void *type;
     uint32_t used;
     struct twister state;
@@ -160,6 +162,21 @@ static void other_objects_are_left_alone(void **state)
     assert_int_equal(read_object(&seeding, &generator), GENERATOR_PYTHON_SEEDING);
 }
 
+static void objects_of_free_threaded_python(void **state)
+{
+    static const uint64_t base[35] = {[5] = (uintptr_t) "_random.Random"};
+    static const uint64_t derived[35] = {[5] = (uintptr_t) "Random", [34] = (uintptr_t)base};
+    struct object object = seed_object(LENGTH);
+    struct generator generator;
+
+    (void)state;
+    object.type = derived;
+    object.references = 3;
+    assert_int_equal(read_object(&object, &generator), GENERATOR_NONE);
+    object.local_references = 1;
+    assert_int_equal(read_object(&object, &generator), GENERATOR_PYTHON);
+}
+
 static void object_is_found_across_the_ends_of_pieces(void **state)
 {
     const struct object object = seed_object(LENGTH);
@@ -177,6 +194,7 @@ int main(void)
         cmocka_unit_test(seed_of_the_system_is_replaced_by_another_one),
         cmocka_unit_test(equal_states_are_renewed_only_in_step),
         cmocka_unit_test(other_objects_are_left_alone),
+        cmocka_unit_test(objects_of_free_threaded_python),
         cmocka_unit_test(object_is_found_across_the_ends_of_pieces),
     };
 
