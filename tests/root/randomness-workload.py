@@ -104,6 +104,11 @@ def ranks():
     return {**draws, "ahead": bits(apart), "behind": lambda: [behind() for _ in range(251)][-1]}
 
 
+def member():
+    """Has a long seed in common with another workload."""
+    return {"common": bits(random.Random(sys.argv[3]))}
+
+
 def busy():
     """Threads are inside the generators all the time, with the interpreter's lock and OpenSSL's."""
     system, own, check = random.Random(), random.Random(5), random.Random()

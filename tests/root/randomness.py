@@ -1,17 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each copy has its own random numbers, unless the program has chosen their seed."""
+import concurrent.futures
 import json
 import os
 import pathlib
 import shutil
 import signal
 import ssl  # noqa: F401 (loads libcrypto)
+import subprocess
+import sys
 
 import pytest
 from fault_tools import rewrite_manifest
 from scripts import Case
 
-from harness import contains, equal, read
+from harness import Skip, contains, equal, read
 from harness.plugin import needs_root
 
 pytestmark = needs_root
@@ -98,6 +101,22 @@ def test_ranks_still_agree(case):
     equal(repeated(draws), ["ahead", "behind"])
 
 
+def test_members_of_a_group_still_agree(case):
+    names, seed = ["w", "w-2"], os.urandom(2500).hex()
+    for name in names:
+        case.product.run(name, [], [sys.executable, str(WORKLOAD), "member", case.files, seed]).wait_ready()
+    drawn = []
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda rank: save(case, names[rank], "--id", "g", "--member", f"{rank}/2"), (0, 1)))
+        for _ in range(2):
+            first, second = pool.map(lambda rank: case.product.restore(f"g-{rank}", "--name", names[rank]), (0, 1))
+            drawn.append(draw(first))
+            equal(draw(second), drawn[-1])
+            for name in names:
+                case.product.call("stop", "-t", "0", name)
+    equal(repeated(drawn), [])
+
+
 @pytest.mark.parametrize("rounds", [2, pytest.param(40, marks=pytest.mark.long)])
 def test_threads_are_frozen_inside_generators(case, rounds):
     workload = start(case, "busy")
@@ -125,7 +144,8 @@ def test_a_key_that_children_do_not_get_is_kept(case):
 
 def test_a_note_names_other_libraries(case):
     start(case, "usual", copy_of_libcrypto(case, "libgnutls.so.30"))
-    equal(save(case, "w"), ["all copies may draw the same numbers from random generators of GnuTLS [randomness-shared]"])
+    equal(save(case, "w"),
+          ["all copies may draw the same numbers from random generators of GnuTLS [randomness-shared]"])
 
 
 def saved_version(case):
@@ -142,7 +162,18 @@ def test_a_snapshot_of_an_older_release_gets_a_note(case):
 def test_a_manifest_names_only_memory_of_its_processes(case):
     path = saved_version(case)
     pid = json.loads(read(f"{path}/manifest.json"))["generators"][0]["pid"]
-    for generators in ([{"pid": pid, "flags": [4096]}], [{"pid": pid, "twisters": [-8]}], [{"pid": pid, "flags": ["x"]}],
-                       [{"pid": 99999, "flags": []}], "none"):
+    for generators in ([{"pid": pid, "flags": [4096]}], [{"pid": pid, "twisters": [-8]}],
+                       [{"pid": pid, "flags": ["x"]}], [{"pid": 99999, "flags": []}], "none"):
         rewrite_manifest(path, lambda manifest, value=generators: manifest.update(generators=value))
         contains(case.product.start("restore", "w", "--detach").stderr, "code: snapshot-manifest")
+
+
+def test_a_copy_runs_although_its_memory_may_not_be_changed(case):
+    if not shutil.which("strace"):
+        raise Skip("there is no strace")
+    start(case, "wiped")
+    save(case, "w")
+    done = subprocess.run(["strace", "-o", os.devnull, "-e", "inject=process_vm_writev:error=EPERM",
+                           case.product.program, "--root", case.product.root, "restore", "w", "--detach"],
+                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180, check=True)
+    contains(done.stderr, "(Operation not permitted) [randomness-shared]")

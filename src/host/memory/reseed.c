@@ -17,10 +17,11 @@ struct reseeded_process {
     const struct memory_process *process;
     struct criu_memory_area *areas;
     size_t area_count;
+    int refusal; /* the errno of a change that has failed */
 };
 
 /* Clears a flag, or replaces a twister if there is a salt. */
-static int change_generator(const struct reseeded_process *target, const json_t *address,
+static int change_generator(struct reseeded_process *target, const json_t *address,
                             const char *salt, struct error *error)
 {
     struct twister state = {0};
@@ -42,14 +43,12 @@ static int change_generator(const struct reseeded_process *target, const json_t 
     if (n == (ssize_t)size)
         n = process_vm_writev(pid, &local, 1, &remote, 1, 0);
     if (n != (ssize_t)size)
-        return error_set(error, n < 0 && errno == ESRCH ? "process-gone" : "memory-refused",
-                         n < 0 ? errno : EFAULT, "Can't seed a random generator of process %d",
-                         (int)target->process->inner);
+        target->refusal = n < 0 ? errno : EFAULT;
     return 0;
 }
 
 static int reseed_process(const struct reseed_request *request, const json_t *entry,
-                          const char *salt, struct error *error)
+                          const char *salt, struct similar_notes *notes, struct error *error)
 {
     const json_int_t inner = json_integer_value(json_object_get(entry, "pid"));
     const json_t *flags = json_object_get(entry, "flags");
@@ -71,6 +70,11 @@ static int reseed_process(const struct reseed_request *request, const json_t *en
     for (size_t i = 0; r == 0 && i < json_array_size(twisters); i++)
         r = change_generator(&target, json_array_get(twisters, i), salt, error);
     free(target.areas);
+    if (target.refusal != 0)
+        similar_notes_add(notes,
+                          "process %d may draw the same numbers from OpenSSL and Python's random "
+                          "as in other copies, because its memory can't be changed (%s)",
+                          (int)inner, strerror(target.refusal));
     return r;
 }
 
@@ -101,6 +105,7 @@ static void report_older_snapshot(const struct reseed_request *request)
 int reseed_processes(const struct reseed_request *request, struct error *error)
 {
     CLEANUP(free_ptr) char *salt = NULL;
+    struct similar_notes notes = {0};
     unsigned char bytes[16];
     int r = 0;
 
@@ -115,6 +120,7 @@ int reseed_processes(const struct reseed_request *request, struct error *error)
         return error_set(error, "system", errno, "Can't get random bytes");
     salt = request->salt ? text_copy(request->salt) : text_encode_hex(bytes, sizeof bytes);
     for (size_t i = 0; r == 0 && i < json_array_size(request->list); i++)
-        r = reseed_process(request, json_array_get(request->list, i), salt, error);
+        r = reseed_process(request, json_array_get(request->list, i), salt, &notes, error);
+    similar_notes_report(&notes, request->reporter, "randomness-shared");
     return r;
 }

@@ -28,5 +28,6 @@ struct reseed_request {
     struct reporter *reporter;
 };
 
-/* Errors: "snapshot-manifest", "memory-refused", "process-gone", "criu-images", "system". */
+/* A change that the kernel refuses is only a note, because the copy works without it. Errors:
+ * "snapshot-manifest", "criu-images", "out-of-memory", "system". */
 int reseed_processes(const struct reseed_request *request, struct error *error);
