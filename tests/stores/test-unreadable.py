@@ -7,7 +7,7 @@ import os
 import pytest
 from machine import code_of
 
-from harness import contains, equal, expect, stores
+from harness import contains, equal, expect, run, stores
 from harness.cloud_servers import AZURE_VERSION, shared_access_signature
 from harness.link import Link
 from harness.plugin import needs_root
@@ -203,3 +203,14 @@ def test_blobs_with_snapshots_and_folders_do_no_harm(machine, make, azurite, fol
     make(store, "a", "x=20000000")
     for name in "ab":
         machine.call("verify", name)
+
+
+@needs_root
+def test_a_file_of_a_folder_may_not_be_read(machine, make, folder):
+    store = machine.use(stores.FolderStore(folder / "store"))
+    for name in "ab":
+        make(store, name, f"{name}=100000")
+    (store.folder / "_objects" / store.packs("a.v1")[0]).chmod(0)
+    listed = run("setpriv", "--bounding-set=-dac_override,-dac_read_search", machine.program, "--root", machine.root,
+                 *machine.store, "--json", "list")
+    equal([one["state"] for one in json.loads(listed.stdout)["snapshots"]], ["unreadable", "complete"])
