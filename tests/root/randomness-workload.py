@@ -104,9 +104,30 @@ def ranks():
     return {**draws, "ahead": bits(apart), "behind": lambda: [behind() for _ in range(251)][-1]}
 
 
-def member():
+def in_file(path):
+    """OpenSSL allocates from a private mapping of a file, as musl does from the ends of libraries."""
+    with open(f"{sys.argv[2]}/arena", "w+b") as file:
+        file.truncate(16 << 20)
+        arena = mmap.mmap(file.fileno(), 0, flags=mmap.MAP_PRIVATE)
+    start, sizes = ctypes.addressof(ctypes.c_char.from_buffer(arena)), {None: 0}
+
+    def reallocate(old, size):
+        address = start + arena.tell()
+        arena.seek(size + 16 - size % 16, os.SEEK_CUR)
+        ctypes.memmove(address, old, min(size, sizes[old]))
+        sizes[address] = size
+        return address
+
+    pointer, number = ctypes.c_void_p, ctypes.c_size_t
+    in_file.functions = (ctypes.CFUNCTYPE(pointer, number)(lambda size: reallocate(None, size)),
+                         ctypes.CFUNCTYPE(pointer, pointer, number)(reallocate), ctypes.CFUNCTYPE(None)(lambda: None))
+    assert ctypes.CDLL(path, os.RTLD_DEEPBIND).CRYPTO_set_mem_functions(*in_file.functions)
+    return library(path)
+
+
+def member(seed):
     """Has a long seed in common with another workload."""
-    return {"common": bits(random.Random(sys.argv[3]))}
+    return {"common": bits(random.Random(seed))}
 
 
 def busy():
@@ -133,7 +154,7 @@ def busy():
     return {"system": bits(system), "OpenSSL": in_thread(raw)}
 
 
-def wiped():
+def wiped(key=None):
     def page(flags, contents):
         memory = mmap.mmap(-1, mmap.PAGESIZE, flags=flags)
         memory.madvise(MADV_WIPEONFORK)
@@ -145,15 +166,14 @@ def wiped():
         draws["droppable"] = page(MAP_DROPPABLE, b"state of getrandom")
     except OSError:  # before Linux 6.11
         pass
-    if len(sys.argv) > 3:
-        draws["key"] = page(mmap.MAP_PRIVATE, sys.argv[3].encode())
+    if key:
+        draws["key"] = page(mmap.MAP_PRIVATE, key.encode())
     return draws
 
 
 def main():
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
-    kind = globals()[sys.argv[1]]
-    draws = kind(*sys.argv[3:]) if kind is usual else kind()
+    draws = globals()[sys.argv[1]](*sys.argv[3:])
     print("ready", flush=True)
     while signal.sigwait([signal.SIGUSR1]):
         print(json.dumps({name: draw() for name, draw in draws.items()}), flush=True)

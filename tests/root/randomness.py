@@ -76,6 +76,12 @@ def test_generators_in_large_and_forked_memory(case):
     equal(repeated(draw_in_all(case, start(case, "large"))), [])
 
 
+def test_generators_in_a_mapped_file(case):
+    source = start(case, "in_file", copy_of_libcrypto(case, "bundled.so"))
+    draw(source)
+    equal(repeated(draw_in_all(case, source)), [])
+
+
 def test_a_copy_is_saved_again(case):
     draw(start(case, "usual"))
     save(case, "w")

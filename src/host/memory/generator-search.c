@@ -127,7 +127,8 @@ static struct page_runs list_unselected(const struct memory_selection *selection
     return (struct page_runs){runs, count};
 }
 
-/* Lists the pages that an allocator may have handed out. */
+/* Lists the pages that an allocator may have handed out. That of musl also uses the space around
+ * the variables of libraries. */
 static int list_allocated_pages(pid_t pid, struct page_runs *pages, struct error *error)
 {
     CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
@@ -139,8 +140,9 @@ static int list_allocated_pages(pid_t pid, struct page_runs *pages, struct error
     for (size_t i = 0; r == 0 && i < table.count; i++) {
         const struct mapping *mapping = &table.mappings[i];
 
-        if ((mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP) &&
-            mapping->writable && !mapping->executable)
+        if ((mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP ||
+             mapping->kind == MAPPING_FILE || mapping->kind == MAPPING_DELETED_FILE) &&
+            !mapping->shared && mapping->writable && !mapping->executable)
             r = pagemap_read_runs(pagemap, mapping->start, mapping->end, false, pages, error);
     }
     return r;
@@ -244,9 +246,8 @@ static void read_sighting(struct generator_search *search, size_t process, uint6
     if ((kind != GENERATOR_OPENSSL && kind != GENERATOR_PYTHON) ||
         ++search->found > GENERATORS_MAXIMUM)
         return;
-    if (!criu_memory_is_private(search->areas, search->area_count, generator.address,
-                                kind == GENERATOR_PYTHON ? sizeof generator.state
-                                                         : sizeof(uint32_t)))
+    if (!criu_memory_contains(search->areas, search->area_count, generator.address,
+                              kind == GENERATOR_PYTHON ? sizeof generator.state : sizeof(uint32_t)))
         add_shared(search, "OpenSSL or Python's random in special memory");
     else if (kind == GENERATOR_OPENSSL)
         add_address(search, process, "flags", generator.address);
@@ -347,7 +348,7 @@ static int read_generators_of_process(struct generator_search *search, size_t pr
                                       size_t sighting_count, int images, struct error *error)
 {
     const pid_t inner = search->processes[process].inner;
-    int r = criu_images_writable_memory(images, inner, &search->areas, &search->area_count, error);
+    int r = criu_images_private_memory(images, inner, &search->areas, &search->area_count, error);
 
     (void)json_array_append_new(search->list,
                                 json_build("{si s[] s[]}", "pid", (int)inner, "flags", "twisters"));

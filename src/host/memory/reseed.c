@@ -32,7 +32,7 @@ static int change_generator(struct reseeded_process *target, const json_t *addre
     ssize_t n = (ssize_t)size;
 
     /* CRIU still has code and data in the process, and more rights than the copy will have. */
-    if (!criu_memory_is_private(target->areas, target->area_count, start, size))
+    if (!criu_memory_contains(target->areas, target->area_count, start, size))
         return error_set(error, "snapshot-manifest", EBADMSG,
                          "The manifest names a random generator outside the memory of process %d",
                          (int)target->process->inner);
@@ -63,8 +63,8 @@ static int reseed_process(const struct reseed_request *request, const json_t *en
     if (!target.process)
         return error_set(error, "snapshot-manifest", EBADMSG,
                          "The manifest names random generators of a process that is not there");
-    r = criu_images_writable_memory(request->images, target.process->inner, &target.areas,
-                                    &target.area_count, error);
+    r = criu_images_private_memory(request->images, target.process->inner, &target.areas,
+                                   &target.area_count, error);
     for (size_t i = 0; r == 0 && i < json_array_size(flags); i++)
         r = change_generator(&target, json_array_get(flags, i), NULL, error);
     for (size_t i = 0; r == 0 && i < json_array_size(twisters); i++)

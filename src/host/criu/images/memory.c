@@ -24,8 +24,9 @@ static bool is_wiped_in_children(const Criu__Mapping *mapping)
            (mapping->flags & MAP_TYPE) != MAP_TYPE_DROPPABLE;
 }
 
-int criu_images_writable_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
-                                size_t *ret_count, struct error *error)
+static int list_writable_memory(int directory, pid_t process, uint32_t other_status,
+                                struct criu_memory_area **ret_areas, size_t *ret_count,
+                                struct error *error)
 {
     CLEANUP(free_ptr) char *name = text_format("mm-%d.img", (int)process);
     struct criu_memory_area *areas;
@@ -38,12 +39,12 @@ int criu_images_writable_memory(int directory, pid_t process, struct criu_memory
     areas = calloc(memory->n_mappings + 1, sizeof *areas);
     for (size_t i = 0; areas && i < memory->n_mappings; i++) {
         const Criu__Mapping *mapping = memory->mappings[i];
-        bool shared = mapping->status == MAPPING_SHMEM;
 
-        if ((shared || image_mapping_is_plain(mapping)) &&
+        if ((mapping->status == other_status || image_mapping_is_plain(mapping)) &&
             (mapping->protection & (PROT_WRITE | PROT_EXEC)) == PROT_WRITE)
             areas[count++] = (struct criu_memory_area){mapping->start, mapping->end, mapping->start,
-                                                       shared, is_wiped_in_children(mapping)};
+                                                       mapping->status == MAPPING_SHMEM,
+                                                       is_wiped_in_children(mapping)};
     }
     criu__memory__free_unpacked(memory, NULL);
     if (!areas)
@@ -53,15 +54,28 @@ int criu_images_writable_memory(int directory, pid_t process, struct criu_memory
     return 0;
 }
 
-bool criu_memory_is_private(const struct criu_memory_area *areas, size_t count, uint64_t start,
-                            size_t size)
+int criu_images_writable_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
+                                size_t *ret_count, struct error *error)
+{
+    return list_writable_memory(directory, process, MAPPING_SHMEM, ret_areas, ret_count, error);
+}
+
+int criu_images_private_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
+                               size_t *ret_count, struct error *error)
+{
+    return list_writable_memory(directory, process, MAPPING_REGULAR | MAPPING_FILE_PRIVATE,
+                                ret_areas, ret_count, error);
+}
+
+bool criu_memory_contains(const struct criu_memory_area *areas, size_t count, uint64_t start,
+                          size_t size)
 {
     const uint64_t end = start + size;
 
     if (end < start)
         return false;
     for (size_t i = 0; i < count && start < end; i++) {
-        if (!areas[i].shared && areas[i].start <= start && start < areas[i].end)
+        if (areas[i].start <= start && start < areas[i].end)
             start = areas[i].end;
     }
     return start >= end;

@@ -24,9 +24,13 @@ struct criu_memory_area {
 int criu_images_writable_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
                                 size_t *ret_count, struct error *error);
 
-/* Whether private ones of these areas have all `size` bytes from `start`. */
-bool criu_memory_is_private(const struct criu_memory_area *areas, size_t count, uint64_t start,
-                            size_t size);
+/* The same without shared memory, but with private mappings of files. */
+int criu_images_private_memory(int directory, pid_t process, struct criu_memory_area **ret_areas,
+                               size_t *ret_count, struct error *error);
+
+/* Whether such areas have all `size` bytes from `start`. */
+bool criu_memory_contains(const struct criu_memory_area *areas, size_t count, uint64_t start,
+                          size_t size);
 
 /*
  * Adds what CRIU before 4.2 overlooks: memory that the kernel wipes in children (MADV_WIPEONFORK)
