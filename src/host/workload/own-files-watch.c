@@ -16,17 +16,15 @@
 #include <string.h>
 #include <sys/fanotify.h>
 #include <sys/ioctl.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/basic/array.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
-#include "base/basic/ipc.h"
+#include "base/basic/ipc-document.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "base/proc/mounts.h"
@@ -282,18 +280,6 @@ static void watch_tmpdir(struct own_files_watch *watch, const char *tmpdir)
         watch->tmpdir = STEAL_PTR(path);
 }
 
-static int listen_for_readers(void)
-{
-    const struct sockaddr_un address = {.sun_family = AF_UNIX,
-                                        .sun_path = SUPERVISOR_DIRECTORY "/" OWN_FILES_SOCKET};
-    CLEANUP(close_fd) int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-
-    if (fd < 0 || bind(fd, (const struct sockaddr *)&address, sizeof address) < 0 ||
-        chmod(address.sun_path, 0600) < 0 || listen(fd, SOMAXCONN) < 0)
-        return -1;
-    return steal_fd(&fd);
-}
-
 void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir)
 {
     static const char *const directories[] = {"/tmp", "/var/tmp", "/run", "/run/lock"};
@@ -304,7 +290,7 @@ void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, c
     *watch = (struct own_files_watch){
         .events = fanotify_init(FAN_CLASS_NOTIF | FAN_REPORT_DFID_NAME | FAN_CLOEXEC | FAN_NONBLOCK,
                                 O_RDONLY),
-        .listener = listen_for_readers(),
+        .listener = ipc_document_listen(SUPERVISOR_DIRECTORY, OWN_FILES_SOCKET),
         .unwatched = json_array(),
         .paths = json_object(),
         .names = json_object(),
@@ -330,15 +316,12 @@ static json_t *describe_own_files(const struct own_files_watch *watch)
                       "since", (json_int_t)watch->since, "incomplete", (int)watch->incomplete);
 }
 
-/* The answer is a file in memory, so sending it never waits for the reader. */
 void own_files_watch_answer(struct own_files_watch *watch, int claims)
 {
     CLEANUP(close_fd) int reader = accept4(watch->listener, NULL, NULL, SOCK_CLOEXEC);
-    CLEANUP(close_fd) int file = memfd_create("own-files", MFD_CLOEXEC);
-    CLEANUP(free_ptr) char *text = NULL;
     json_auto_t *list = NULL, *paths = NULL;
 
-    if (reader < 0 || file < 0)
+    if (reader < 0)
         return;
     own_files_watch_update(watch);
     prune_own_paths(watch);
@@ -346,7 +329,5 @@ void own_files_watch_answer(struct own_files_watch *watch, int claims)
     (void)json_object_set_new(list, "claims", json_boolean(claims >= 0));
     paths = own_files_text_paths(list);
     path_claims_add(claims, paths);
-    text = json_dumps(list, JSON_COMPACT);
-    if (text && file_write_all(file, text, strlen(text)) == 0)
-        (void)ipc_send_at_once(reader, "", 1, &file, 1);
+    ipc_document_send(reader, list);
 }

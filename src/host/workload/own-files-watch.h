@@ -18,7 +18,7 @@ struct watched_directory {
 
 struct own_files_watch {
     int events;   /* fanotify(7), or -1 */
-    int listener; /* for own_files_read(), or -1 */
+    int listener; /* for own_files_read(), or negative */
     struct watched_directory *directories;
     size_t directory_count;
     json_t *unwatched; /* directories whose file system reports no events */

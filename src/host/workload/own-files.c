@@ -1,23 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/workload/own-files.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
-#include "base/basic/ipc.h"
+#include "base/basic/ipc-document.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
 #include "host/workload/supervisor.h"
 
-enum { ANSWER_TIMEOUT_MSEC = 10000, ANSWER_MAXIMUM = 128 << 20 };
+enum { ANSWER_TIMEOUT_MSEC = 10000 };
 
 bool own_files_contain(const json_t *set, const char *path)
 {
@@ -61,42 +57,12 @@ int own_files_open(pid_t supervisor)
     return directory < 0 ? directory : file_open_beneath(directory, OWN_FILES_SOCKET, O_PATH, 0);
 }
 
-static int connect_to_supervisor(int file)
-{
-    CLEANUP(close_fd) int fd = -1;
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-
-    (void)snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", file);
-    fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0 || connect(fd, (const struct sockaddr *)&address, sizeof address) < 0)
-        return -errno;
-    return steal_fd(&fd);
-}
-
 int own_files_ask(int socket_file, json_t **ret_list)
 {
-    CLEANUP(close_fd) int connection = connect_to_supervisor(socket_file), file = -1;
-    CLEANUP(free_ptr) char *link = NULL, *text = NULL;
-    size_t length = 0;
-    json_t *list;
-    char byte;
-    ssize_t n;
-    int r;
+    CLEANUP(close_fd) int connection = ipc_document_connect(socket_file);
 
-    if (connection < 0)
-        return connection;
-    n = ipc_receive(connection, &byte, sizeof byte, &file, 1, ANSWER_TIMEOUT_MSEC);
-    if (n < 0 || file < 0)
-        return n == -EAGAIN ? -ETIMEDOUT : -EPROTO;
-    link = text_format("/proc/self/fd/%d", file);
-    r = file_read(AT_FDCWD, link, ANSWER_MAXIMUM, &text, &length);
-    if (r < 0)
-        return r;
-    list = json_loadb(text, length, 0, NULL);
-    if (!list)
-        return -EPROTO;
-    *ret_list = list;
-    return 0;
+    return connection < 0 ? connection
+                          : ipc_document_receive(connection, ANSWER_TIMEOUT_MSEC, ret_list);
 }
 
 int own_files_read(pid_t supervisor, json_t **ret_list)
