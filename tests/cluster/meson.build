@@ -12,7 +12,8 @@ foreach name : ['one_label', 'object_stores', 'standalone', 'variables', 'eras',
   clusters += {name: ['cluster-long', images]}
 endforeach
 cluster_environment = {'SNAPSHOTCTL': snapshotctl.full_path()}
-test('cluster/vllm', python, args: [harness_program, files('one_label.py'), images, 'vllm_rollout', 'vllm_model'],
+test('cluster/vllm', python, args: [harness_program, files('one_label.py'), images, 'vllm_rollout', 'vllm_model',
+  'vllm_cache'],
   env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
 test('cluster/vllm-azure', python, args: [harness_program, files('one_label.py'), images, 'vllm_azure'],
   env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)

@@ -108,7 +108,6 @@ def first_ready(watch, pod):
 def test_canary(bench):
     """A copy with other answers is never Ready, and its container starts cold. Three of them retire the snapshot"""
     cluster = bench.cluster
-    # No checksum covers a file that the engine opens later.
     weights = cluster.directory / "volumes/changed-model/weights"
     weights.parent.mkdir(parents=True, exist_ok=True)
     weights.write_bytes(b"weights!" * 512)
@@ -117,6 +116,7 @@ def test_canary(bench):
     servers.spec_of(manifest)["volumes"] = [{"name": "model", "persistentVolumeClaim": {"claimName": "changed-model"}}]
     container_of(manifest)["volumeMounts"] = [{"name": "model", "mountPath": "/models", "readOnly": True}]
     container_of(manifest)["args"] += ["--test-reread", "/models/weights"]
+    manifest["spec"]["template"]["metadata"].setdefault("annotations", {})["nvidia.com/snapshot-may-differ"] = "/models"
     with Watch(cluster, "pods", NAMESPACE) as watch, deployed(cluster, manifest):
         source, = settled(cluster, "changed")
         expect(state_of(first_ready(watch, source)) in ("saving", "saved"), "no traffic before the checkpoint")

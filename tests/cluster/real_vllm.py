@@ -270,6 +270,42 @@ def test_vllm_model(bench):
         equal(expect_new_model(cluster, "/models/plain/model.safetensors"), second)
 
 
+@by_name  # in the suite engines-long
+def test_vllm_cache(bench):
+    """Ten restores of vLLM need no new version, although its cache changes. A changed module of Python does"""
+    cluster, volume = bench.cluster, bench.cluster.directory / "volumes/vllm-shared"
+    shutil.copytree(stores.runtime("vllm") / "cache", volume / "written")
+    (volume / "modules").mkdir()
+    (volume / "modules/sitecustomize.py").write_text("VERSION = 1")
+    cluster.claim_folder(volume.name, volume, NAMESPACE)
+    deployment, _ = example(cluster)
+    container = container_of(deployment)
+    spec_of(deployment)["volumes"].append({"name": "shared", "persistentVolumeClaim": {"claimName": volume.name}})
+    container["volumeMounts"] += [
+        {"name": "shared", "subPath": "written", "mountPath": f"{server_images.VLLM_FOLDER}/cache"},
+        {"name": "shared", "subPath": "modules", "mountPath": "/modules"}]
+    container["env"] = [{"name": "PYTHONPATH", "value": "/modules"}]
+    container["args"] = []
+    del container["lifecycle"]
+    cached = [file for file in (volume / "written").rglob("*") if file.is_file()]
+    expect(cached, "files in the cache of the installation")
+    with deployed(cluster, deployment):
+        source, = settled(cluster, NAME, START_SECONDS)
+        snapshot_of(cluster, source, state="Ready")
+        for number in range(10):
+            scale(cluster, NAME, 0)
+            for file in cached:  # as the pods of other models and versions do
+                file.write_bytes(file.read_bytes() + b" ")
+                file.with_name(f"{number}-{file.name}").write_text("new")
+            expect_states(cluster, scale(cluster, NAME, 1, START_SECONDS), "restored")
+        snapshot_of(cluster, source, state="Ready", restores=10, coldStarts=1)
+
+        scale(cluster, NAME, 0)
+        (volume / "modules/sitecustomize.py").write_text("VERSION = 2")
+        later = expect_replaced(cluster, NAME, "file-changed", START_SECONDS)
+        contains(report_of(later)["whyOutdated"]["message"], "/modules/sitecustomize.py")
+
+
 @by_name  # in the suite engines-long, with a cluster of its own
 def test_vllm_azure(bench):
     """The example's vLLM is saved with its label, and restored on the other node from a container of Azurite"""
@@ -278,4 +314,4 @@ def test_vllm_azure(bench):
            "the snapshot to come from the store")
 
 
-TESTS = [test_vllm_ranks, test_vllm_rollout, test_vllm_model]
+TESTS = [test_vllm_ranks, test_vllm_rollout, test_vllm_model, test_vllm_cache]

@@ -131,7 +131,7 @@ print(client.makefile().read().partition("\\n\\n")[2])""").stdout)
 
 @pytest.fixture(name="snapshot", scope="module")
 def saved_engine(setup):
-    with Labelled(setup) as pod:
+    with Labelled(setup, annotations={"nvidia.com/snapshot-may-differ": "/data/weights"}) as pod:
         operation = pod.order(SOURCE)
         pod.await_start()
         equal(operation.result().get("code"), None)
@@ -284,6 +284,25 @@ def test_broken_source(setup):
         equal((result["code"], result.get("snapshot"), pod.probe()), ("canary-failed", None, "open"))
         contains(result["message"], "not JSON compliant: nan")
         equal(pod.state()["asleep"], False)
+
+
+def test_changed_file(setup):
+    """A file on a volume that the source has read and closed is compared. The refused container is saved instead"""
+    with Labelled(setup) as source:
+        operation = source.order(SOURCE)
+        source.await_start()
+        result = operation.result()
+        equal((result.get("code"), [note for note in result.get("notes", []) if "[reads-" in note]), (None, []))
+    with Labelled(setup) as pod:
+        equal(pod.order(RESTORE, source.name).result().get("code"), None, "the error with the same contents")
+    with Labelled(setup) as pod:
+        (pod.data / "weights").write_text("other weights")
+        result = pod.order(RESTORE, source.name).result()
+        equal(result["code"], "file-changed")
+        contains(result["message"], "/data/weights has changed since the workload read it")
+        operation = pod.order(SOURCE)
+        pod.await_start()
+        equal((operation.result().get("code"), pod.state()["born"]), (None, pod.name))
 
 
 def test_wrong_copy(setup, snapshot):

@@ -261,7 +261,6 @@ def test_killed_waker_and_interrupted_command(machine, victim):
 
 
 def test_changed_weights_on_disk(machine):
-    # No checksum covers a file that the engine opens later.
     weights, good = machine.folder / "weights", b"weights!" * 512
     weights.write_bytes(good)
     server = Engine(machine, "--test-reread", str(weights))
@@ -269,10 +268,11 @@ def test_changed_weights_on_disk(machine):
     machine.must("checkpoint", "llm", "--engine", "auto")
     for data, where in ((b"W" + good[1:], "/choices/0/text"), (good[:-1] + b"\xff", "/token_logprobs")):
         weights.write_bytes(data)
-        code, output = fails(machine, "restore", "llm", "--detach")
+        equal(fails(machine, "restore", "llm", "--detach")[0], "file-changed")
+        code, output = fails(machine, "restore", "llm", "--detach", "--any-files")
         equal((code, running(machine)), ("canary-differs", []))
         contains(output, where)
-    equal("canary" in phases_of(machine.must("restore", "llm", "--detach", "--no-canary")), False)
+    equal("canary" in phases_of(machine.must("restore", "llm", "--detach", "--any-files", "--no-canary")), False)
     server.expect_serving()
     machine.must("stop", "llm")
     weights.write_bytes(good)

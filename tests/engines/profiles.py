@@ -97,7 +97,7 @@ def test_log_probabilities_show_what_the_text_does_not(machine, profile, name):
     save(machine, "--engine", profile)
     wait_until(lambda: not os.path.exists(f"/proc/{server.pid}"), "the end of the source")
     weights.write_bytes(b"weights\0")
-    contains(machine.call("restore", "llm", "--detach").stderr, "canary-differs")
+    contains(machine.call("restore", "llm", "--detach", "--any-files").stderr, "canary-differs")
 
 
 def test_a_source_that_wakes_up_wrong_is_reported(machine):

@@ -34,13 +34,21 @@ void similar_notes_add(struct similar_notes *notes, const char *format, ...)
     notes->text = before ? text_format("%s; %s", before, text) : STEAL_PTR(text);
 }
 
+char *similar_notes_take(struct similar_notes *notes)
+{
+    CLEANUP(free_ptr) char *text = notes->text;
+    const size_t count = notes->count;
+
+    *notes = (struct similar_notes){0};
+    return count > SIMILAR_NOTES_SHOWN
+               ? text_format("%s; and %zu more", text, count - SIMILAR_NOTES_SHOWN)
+               : STEAL_PTR(text);
+}
+
 void similar_notes_report(struct similar_notes *notes, struct reporter *reporter, const char *code)
 {
-    if (notes->count > SIMILAR_NOTES_SHOWN)
-        reporter_notef(reporter, "%s; and %zu more [%s]", notes->text,
-                       notes->count - SIMILAR_NOTES_SHOWN, code);
-    else if (notes->count > 0)
-        reporter_notef(reporter, "%s [%s]", notes->text, code);
-    free(notes->text);
-    *notes = (struct similar_notes){0};
+    CLEANUP(free_ptr) char *text = similar_notes_take(notes);
+
+    if (text)
+        reporter_notef(reporter, "%s [%s]", text, code);
 }

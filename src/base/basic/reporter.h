@@ -66,5 +66,8 @@ struct similar_notes {
 void similar_notes_add(struct similar_notes *notes, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Returns their text, or NULL without any, and empties `notes`. The caller frees it. */
+char *similar_notes_take(struct similar_notes *notes);
+
 /* Reports them with this code, if there are any, and empties `notes`. */
 void similar_notes_report(struct similar_notes *notes, struct reporter *reporter, const char *code);

@@ -56,7 +56,7 @@ static int enable_capabilities(uint32_t mask)
 
 /* The capabilities of a container with a user namespace apply only to files whose owners exist in
  * it. So the child joins that namespace, which takes CAP_SYS_ADMIN, and lets the kernel decide. */
-static int assume_rights_of_opener(const struct file_opener *opener)
+int file_opener_assume_rights(const struct file_opener *opener)
 {
     const bool reads_all = credentials_reach_all_files(opener->user) ||
                            credentials_have(opener->user, CAP_DAC_READ_SEARCH);
@@ -78,7 +78,7 @@ static int assume_rights_of_opener(const struct file_opener *opener)
 static int send_opened_files(int socket, void *context)
 {
     const struct open_job *job = context;
-    int r = assume_rights_of_opener(job->opener);
+    int r = file_opener_assume_rights(job->opener);
 
     for (size_t i = 0; r == 0 && i < job->count; i++) {
         CLEANUP(close_fd) int fd = open_regular_in_root(job->opener, job->paths[i]);

@@ -20,3 +20,7 @@ struct file_opener {
  * notices nothing. Error, after which nothing is open: "system". */
 int files_open_as(const struct file_opener *opener, const char *const *paths, size_t count,
                   int *ret_fds, struct error *error);
+
+/* Gives the calling leaf process the rights of `opener->user` for good. Returns 0 or a negative
+ * errno. */
+int file_opener_assume_rights(const struct file_opener *opener);

@@ -85,7 +85,7 @@ static int hash_parts(const json_t *entry, int fd, char ret_hex[DIGEST_HEX_LENGT
     const uint64_t bytes = read_size(json_object_get(entry, "bytes"));
     const uint64_t head = read_size(json_object_get(entry, "head"));
     const json_t *samples = json_object_get(entry, "samples");
-    CLEANUP(free_ptr) char *piece = allocate(PIECE);
+    CLEANUP(free_ptr) char *piece = allocate(MIN(MAX(head, SAMPLE), PIECE));
     struct digest digest;
     void *state;
     int r;
@@ -106,6 +106,16 @@ static int hash_parts(const json_t *entry, int fd, char ret_hex[DIGEST_HEX_LENGT
     return r;
 }
 
+static json_t *describe_time(const struct stat *st)
+{
+    return json_sprintf("%lld.%09ld", (long long)st->st_mtim.tv_sec, st->st_mtim.tv_nsec);
+}
+
+static json_t *describe_inode(const struct stat *st)
+{
+    return json_sprintf("%ju", (uintmax_t)st->st_ino);
+}
+
 int fingerprint_take(json_t *entry, int fd, bool has_weights, struct fingerprint_budget *budget)
 {
     CLEANUP(free_ptr) char *blob = NULL;
@@ -122,6 +132,8 @@ int fingerprint_take(json_t *entry, int fd, bool has_weights, struct fingerprint
 
         head = choose_samples(samples, fd, bytes, budget->samples);
         (void)json_object_set_new(entry, "samples", samples);
+        (void)json_object_set_new(entry, "inode", describe_inode(&st));
+        (void)json_object_set_new(entry, "modified", describe_time(&st));
         blob = hub_blob_name(fd);
     } else if (has_weights) {
         budget->whole_bytes -= bytes;
@@ -140,9 +152,17 @@ bool fingerprint_exists(const json_t *entry)
     return json_object_get(entry, "digest") != NULL;
 }
 
-bool fingerprint_is_sampled(const json_t *entry)
+bool fingerprint_may_miss_write(const json_t *entry, int fd)
 {
-    return json_object_get(entry, "samples") != NULL;
+    json_auto_t *inode = NULL, *modified = NULL;
+    struct stat st;
+
+    if (fstat(fd, &st) < 0)
+        return false;
+    inode = describe_inode(&st);
+    modified = describe_time(&st);
+    return json_equal(inode, json_object_get(entry, "inode")) &&
+           !json_equal(modified, json_object_get(entry, "modified"));
 }
 
 void fingerprint_read_ahead(const json_t *entry, int fd)

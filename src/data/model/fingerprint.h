@@ -21,7 +21,9 @@ struct fingerprint_budget {
 int fingerprint_take(json_t *entry, int fd, bool has_weights, struct fingerprint_budget *budget);
 
 bool fingerprint_exists(const json_t *entry);
-bool fingerprint_is_sampled(const json_t *entry);
+
+/* Samples miss an edit of a few bytes. Returns whether the time of the file hints at one. */
+bool fingerprint_may_miss_write(const json_t *entry, int fd);
 
 /* Starts the reads of a comparison, so that those of all files wait for the disk together. */
 void fingerprint_read_ahead(const json_t *entry, int fd);

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/interrupt.h"
@@ -35,42 +34,20 @@ struct model_pair {
     struct model_changes *changes;
 };
 
-static json_t *describe_time(int fd)
-{
-    struct stat st = {0};
-
-    (void)fstat(fd, &st);
-    return json_sprintf("%lld.%09ld", (long long)st.st_mtim.tv_sec, st.st_mtim.tv_nsec);
-}
-
-static json_t *describe_inode(int fd)
-{
-    struct stat st = {0};
-
-    (void)fstat(fd, &st);
-    return json_sprintf("%ju", (uintmax_t)st.st_ino);
-}
-
 static int describe_listed_file(json_t *entry, const struct listed_file *file,
                                 enum model_file_origin origin, struct fingerprint_budget *budget)
 {
-    int r;
 
     if (file->form)
         (void)json_object_set_new(entry, "form", json_build_name(file->form));
     if (file->decisive)
         (void)json_object_set_new(entry, "decisive", json_true());
     /* The engine has not read a file that it may not open. */
-    if (origin == MODEL_FILE_OWN || file->fd == -EACCES)
+    if (origin == MODEL_FILE_EXEMPT || file->fd == -EACCES)
         return 0;
     if (origin == MODEL_FILE_LATE)
         (void)json_object_set_new(entry, "late", json_true());
-    r = file->fd < 0 ? file->fd : fingerprint_take(entry, file->fd, file->form != NULL, budget);
-    if (r == 0 && fingerprint_is_sampled(entry)) {
-        (void)json_object_set_new(entry, "inode", describe_inode(file->fd));
-        (void)json_object_set_new(entry, "modified", describe_time(file->fd));
-    }
-    return r;
+    return file->fd < 0 ? file->fd : fingerprint_take(entry, file->fd, file->form != NULL, budget);
 }
 
 static int refuse_unreadable(const struct model_listing *listing, const struct listed_file *file,
@@ -130,21 +107,6 @@ static void add_model_change(const struct model_pair *pair, const char *name, co
                             pair->now.folder, name, change);
 }
 
-/* Samples miss an edit of a few bytes, but the time of the file may still hint at one. */
-static void note_written_file(const struct model_pair *pair, const struct listed_file *file,
-                              const json_t *entry)
-{
-    json_auto_t *inode = describe_inode(file->fd), *modified = describe_time(file->fd);
-
-    if (json_equal(inode, json_object_get(entry, "inode")) &&
-        !json_equal(modified, json_object_get(entry, "modified")))
-        similar_notes_add(
-            &pair->changes->written,
-            "Only samples of %s/%s were compared, although it was written to after the "
-            "checkpoint",
-            pair->now.folder, file->name);
-}
-
 /* Returns the entry with which the contents of a file are compared here, or NULL. */
 static const json_t *find_compared_entry(const struct model_pair *pair,
                                          const struct listed_file *file)
@@ -186,8 +148,11 @@ static int compare_model_contents(const struct model_pair *pair, struct error *e
             return refuse_unreadable(now, file, r, error);
         if (r == 0)
             add_model_change(pair, file->name, "has other contents");
-        else
-            note_written_file(pair, file, entries[i]);
+        else if (fingerprint_may_miss_write(entries[i], file->fd))
+            similar_notes_add(&pair->changes->written,
+                              "Only samples of %s/%s were compared, although it was written to "
+                              "after the checkpoint",
+                              now->folder, file->name);
     }
     return 0;
 }

@@ -17,9 +17,9 @@
 enum { MODEL_RECORDS_MAXIMUM = 64 };
 
 enum model_file_origin {
-    MODEL_FILE_GIVEN, /* a new start finds what its volume has then */
-    MODEL_FILE_OWN,   /* a part of the image, or made by the workload itself: not compared */
-    MODEL_FILE_LATE,  /* newer than the engine, which may have an earlier one: nothing matches */
+    MODEL_FILE_GIVEN,  /* a new start finds what its volume has then */
+    MODEL_FILE_EXEMPT, /* in the image, made by the workload itself, or not read: not compared */
+    MODEL_FILE_LATE,   /* newer than the engine, which may have an earlier one: nothing matches */
 };
 
 /* Returns an element of the member in `*ret_record`, or NULL if it would compare nothing. `origins`

@@ -21,6 +21,7 @@
 #include "base/proc/io-uring.h"
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
+#include "host/reads/recorder.h"
 
 static const char *const stdio_names[] = {
     [STDIO_LOG] = "log", [STDIO_PTY] = "pty", [STDIO_INHERIT] = "inherit"};
@@ -173,6 +174,7 @@ struct command {
     const struct workload_request *request;
     mode_t mask; /* the umask of our caller */
     const struct supervisor_stdio *stdio;
+    int recorder; /* its socket, or -1 */
     int error_fd; /* receives a struct start_failure, or only its number; closed by exec */
 };
 
@@ -283,6 +285,8 @@ static int begin_command(const struct supervisor_stdio *stdio, void *context,
     reader = pair[0];
     command.stdio = stdio;
     command.error_fd = pair[1];
+    if (command.recorder >= 0)
+        recorder_attach(command.recorder, getpid(), -1);
     pid = child_start(CHILD_OWN_SESSION, execute_command, &command);
     (void)close(pair[1]);
     if (pid < 0)
@@ -413,6 +417,7 @@ static int start_and_record(struct command *command, int directory, int lock,
     const struct workload_request *request = command->request;
     CLEANUP(free_ptr) char *log_path = workload_path(request->state, request->name, "log");
     CLEANUP(close_fd) int root_process = -1, gpu_library = -1;
+    CLEANUP(leaf_abandon) struct leaf recorder = LEAF_INIT;
     struct supervisor_begun begun = {.root = -1, .main = -1};
     struct supervisor_plan plan = {
         .mode = request->mode,
@@ -436,6 +441,9 @@ static int start_and_record(struct command *command, int directory, int lock,
     plan.gpu_library = gpu_library;
     if (r == 0)
         r = fault_point("run-start", error);
+    if (r == 0 && request->mode == WORKLOAD_OWN_PIDS)
+        recorder = recorder_start_for_workload(request->state, request->name);
+    command->recorder = recorder.socket;
     if (r == 0)
         r = supervisor_start(&plan, supervisor, &begun, error);
     if (r == 0)
@@ -447,6 +455,8 @@ static int start_and_record(struct command *command, int directory, int lock,
     /* Until this step, the workload ends with this process. So none is left without a record. */
     if (r == 0)
         r = supervisor_release(supervisor, begun.root, error);
+    if (r == 0)
+        recorder.pid = -1; /* it ends with the workload */
     return r;
 }
 

@@ -48,6 +48,8 @@ static int seal_snapshot(struct capture *capture, struct error *error)
     r = fault_point("capture-seal", error);
     if (r == 0)
         r = capture_digests_finish(capture, error);
+    if (r == 0)
+        r = capture_reads_save(capture, error);
     return r < 0 ? r : snapshot_writer_seal(capture->snapshot.writer, 0, &progress, error);
 }
 
@@ -520,6 +522,7 @@ static void capture_done(struct capture *capture)
     capture_memory_done(&capture->memory);
     capture_device_memory_done(&capture->device_memory);
     capture_models_done(&capture->models);
+    capture_reads_done(&capture->reads);
     created_files_done(&capture->created);
     capture_digests_done(&capture->digests);
     remap_remove_links(extra_state->remaps);
@@ -550,6 +553,7 @@ static void capture_done(struct capture *capture)
     ((struct capture){.request = (a_request),        \
                       .source = CAPTURE_SOURCE_INIT, \
                       .watchdog = LEAF_INIT,         \
+                      .reads = {.session = -1},      \
                       .digests = {.root = -1},       \
                       .snapshot = {.images = -1, .stored = -1, .logs = -1}})
 

@@ -36,6 +36,13 @@ struct capture_rehearsal {
 typedef int capture_rehearse_function(const struct capture_rehearsal *rehearsal,
                                       struct error *error);
 
+/* The recorder (host/reads/recorder.h) of a container that the caller has started. */
+struct read_source {
+    int socket_file; /* -1: it has none, although it should */
+    bool (*may_differ)(const char *path, const void *context);
+    const void *context;
+};
+
 struct capture_request {
     struct store *store; /* store for the new snapshot */
     /* Directory with the records of workloads and the logs. The records are trusted, so nobody else
@@ -63,6 +70,7 @@ struct capture_request {
     /* Model files that were written after this date, in microseconds since 1970, are left out with
      * a note, because a new container would not have them. 0: no limit. */
     uint64_t models_before_usec;
+    const struct read_source *reads; /* or NULL */
     bool skip_engine_model; /* without `models`: don't use the model that a profile finds */
     uint64_t
         gpu_buffer; /* with `leave_running`: bytes that may be allocated on each GPU; 0: none */

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "operations/capture/loaded-models.h"
 
+#include "base/basic/file.h"
 #include "base/basic/json-build.h"
+#include "base/basic/text.h"
 #include "data/model/lookup.h"
 #include "data/model/record.h"
 #include "operations/capture/model-age.h"
 #include "operations/capture/model-choice.h"
 #include "operations/capture/steps.h"
+
+#include <fcntl.h>
 
 void capture_note_unchecked_model(struct capture *capture, const char *reason)
 {
@@ -14,23 +18,85 @@ void capture_note_unchecked_model(struct capture *capture, const char *reason)
                       reason);
 }
 
-/* `start`: NULL if a file may have any age. */
-static enum model_file_origin find_file_origin(const struct capture *capture, int root,
-                                               const struct model_listing *listing,
-                                               const struct listed_file *file,
-                                               const struct engine_start *start)
+/* Whether the record has a file of this form of weights, or with NULL of any. */
+static bool is_form_read(const struct model_listing *listing, const enum read_history *history,
+                         const char *form)
 {
-    CLEANUP(free_ptr) char *path = model_listing_path(listing, file);
-    CLEANUP(free_ptr) char *real = model_real_path(root, file->fd);
+    for (size_t i = 0; i < listing->count; i++)
+        if (history[i] != HISTORY_UNKNOWN && listing->files[i].form &&
+            (!form || text_equal(form, listing->files[i].form)))
+            return true;
+    return false;
+}
 
-    if (file->fd < 0)
+/* A model of which the record has no weights may be on a mount that is not watched, or a link may
+ * have led the engine to another one. A rank of a pipeline reads only some files of its form. */
+static bool is_file_unread(const struct model_listing *listing, const enum read_history *history,
+                           size_t i)
+{
+    const char *form = listing->files[i].form;
+
+    return history[i] == HISTORY_UNKNOWN && is_form_read(listing, history, NULL) &&
+           !(form && is_form_read(listing, history, form));
+}
+
+/* For a file that the record says nothing about. `start`: NULL if it may have any age. */
+static enum model_file_origin guess_file_origin(struct capture_models *models, int root,
+                                                const char *path, const char *real,
+                                                const struct engine_start *start)
+{
+    if (!start || !(path_is_newer_than(root, path, start->usec) ||
+                    path_is_newer_than(root, real, start->usec)))
         return MODEL_FILE_GIVEN;
-    if (!real || capture_model_file_is_own(capture, real, file->fd))
-        return MODEL_FILE_OWN;
-    if (start && (path_is_newer_than(root, path, start->usec) ||
-                  path_is_newer_than(root, real, start->usec)))
-        return MODEL_FILE_LATE;
-    return MODEL_FILE_GIVEN;
+    similar_notes_add(start->is_sure ? &models->late : &models->unchecked,
+                      "%s is newer than the engine, which may have an earlier version%s", path,
+                      start->is_sure ? ", so a restore that finds it is refused" : "");
+    return start->is_sure ? MODEL_FILE_LATE : MODEL_FILE_GIVEN;
+}
+
+static void find_file_origins(struct capture *capture, int root,
+                              const struct model_listing *listing, const struct engine_start *start,
+                              enum model_file_origin *ret_origins)
+{
+    enum read_history history[LISTED_FILES_MAXIMUM];
+
+    for (size_t i = 0; i < listing->count; i++)
+        history[i] = capture_reads_find(&capture->reads, root, listing->files[i].fd);
+    for (size_t i = 0; i < listing->count; i++) {
+        const struct listed_file *file = &listing->files[i];
+        CLEANUP(free_ptr) char *path = model_listing_path(listing, file);
+        CLEANUP(free_ptr) char *real = model_real_path(root, file->fd);
+
+        ret_origins[i] = MODEL_FILE_GIVEN;
+        if (file->fd < 0)
+            continue;
+        if (!real || capture_model_file_is_own(capture, real, file->fd) ||
+            is_file_unread(listing, history, i)) {
+            ret_origins[i] = MODEL_FILE_EXEMPT;
+        } else if (history[i] == HISTORY_CHANGED) {
+            ret_origins[i] = MODEL_FILE_LATE;
+            similar_notes_add(
+                &capture->models.late,
+                "%s has changed since the engine read it, so a restore that finds it is refused",
+                path);
+        } else if (history[i] != HISTORY_READ) {
+            ret_origins[i] = guess_file_origin(&capture->models, root, path, real, start);
+        }
+    }
+}
+
+/* The record of a model replaces its files in the list of read files. It also follows the branch of
+ * a Hugging Face cache, whose commit may change without changing the model. */
+static void exempt_recorded_files(struct capture *capture, int root,
+                                  const struct model_listing *listing)
+{
+    CLEANUP(free_ptr) char *path = text_format("%s/refs", listing->path);
+    CLEANUP(close_fd)
+    int branches = listing->commit ? file_open_in_root(root, path, O_PATH, 0) : -1;
+
+    capture_reads_exempt(&capture->reads, root, branches);
+    for (size_t i = 0; i < listing->count; i++)
+        capture_reads_exempt(&capture->reads, root, listing->files[i].fd);
 }
 
 static void record_listing(struct capture *capture, int root, const struct model_listing *listing,
@@ -45,21 +111,12 @@ static void record_listing(struct capture *capture, int root, const struct model
         capture_note_unchecked_model(capture, "the engine has too many adapters");
         return;
     }
-    for (size_t i = 0; i < listing->count; i++) {
-        origins[i] = find_file_origin(capture, root, listing, &listing->files[i], start);
-        if (!start || origins[i] != MODEL_FILE_LATE)
-            continue;
-        similar_notes_add(start->is_sure ? &models->late : &models->unchecked,
-                          "%s/%s is newer than the engine, which may have an earlier version%s",
-                          listing->folder, listing->files[i].name,
-                          start->is_sure ? ", so a restore that finds it is refused" : "");
-        if (!start->is_sure)
-            origins[i] = MODEL_FILE_GIVEN;
-    }
+    find_file_origins(capture, root, listing, start, origins);
     if (model_record_new(listing, origins, revision, &record, &failure) < 0)
         capture_note_unchecked_model(capture, failure.message);
     if (!record)
         return;
+    exempt_recorded_files(capture, root, listing);
     models->records = models->records ? models->records : json_array();
     (void)json_array_append_once(models->records, record);
 }

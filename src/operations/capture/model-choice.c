@@ -138,12 +138,32 @@ static bool is_mapped_by_tree(const struct process_tree *tree, const struct mode
     return false;
 }
 
+/* A folder may have the same weights twice, and a target only the form that the engine reads. */
+static void drop_unread_files(struct model_set *set, const struct capture_reads *reads, int root)
+{
+    bool was_read[MANIFEST_MODELS_MAXIMUM], any = false;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < set->count; i++) {
+        was_read[i] = capture_reads_find(reads, root, set->files[i].fd) != HISTORY_UNKNOWN;
+        any |= was_read[i];
+    }
+    for (size_t i = 0; i < set->count; i++) {
+        if (any && !was_read[i])
+            model_file_done(&set->files[i]);
+        else
+            set->files[kept++] = set->files[i];
+    }
+    set->count = kept;
+}
+
 void capture_models_choose(struct capture *capture, int root, bool named)
 {
     struct capture_models *models = &capture->models;
     struct model_set *set = &models->set;
     size_t kept = 0;
 
+    drop_unread_files(set, &capture->reads, root);
     if (set->count > 0 && uses_storage_path(&capture->gpus.group)) {
         capture_models_give_up(models,
                                text_copy("the device path `storage` can't refer to model files"));

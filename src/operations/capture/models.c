@@ -7,6 +7,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
+#include "data/format/manifest.h"
 #include "data/model/lookup.h"
 #include "data/model/refer.h"
 #include "data/store/tree.h"
@@ -154,17 +155,55 @@ static void open_listed_weights(struct capture_models *models, struct model_list
             text_format("%s has no tensors in safetensors or GGUF files", listing->path);
 }
 
+/* Adds the files with tensors that the engine has read below `path`. A profile can't always tell
+ * which those are, as for one quantization of many, or for a model that a script names. */
+static void open_read_weights(struct capture *capture, const struct file_opener *opener,
+                              const char *path, struct model_set *set)
+{
+    CLEANUP(close_fd) int folder = file_open_in_root(opener->root, path, O_PATH, 0);
+    CLEANUP(free_ptr) char *real = folder < 0 ? NULL : model_real_path(opener->root, folder);
+    json_auto_t *paths = real ? capture_reads_list_large(&capture->reads, real) : NULL;
+
+    for (size_t i = 0; i < json_array_size(paths) && i < MANIFEST_MODELS_MAXIMUM; i++) {
+        const char *file = json_string_value(json_array_get(paths, i));
+        int fd = -1;
+
+        if (files_open_as(opener, &file, 1, &fd, NULL) == 0 && fd >= 0)
+            (void)model_set_add_file(set, file, fd, NULL);
+    }
+}
+
+static bool has_read_weights(const struct capture *capture, int root,
+                             const struct model_listing *listing)
+{
+    for (size_t i = 0; i < listing->count; i++)
+        if (listing->files[i].form &&
+            capture_reads_find(&capture->reads, root, listing->files[i].fd) != HISTORY_UNKNOWN)
+            return true;
+    return false;
+}
+
 /* Returns why the model was not found, or NULL. */
 static char *open_engine_model(struct capture *capture, const struct file_opener *opener,
                                const json_t *model, bool refers)
 {
     CLEANUP(model_listing_done) struct model_listing listing = {0};
     CLEANUP(error_done) struct error failure = ERROR_INIT;
+    struct model_set read = {0};
     const char *name = json_string_value(json_object_get(model, "name"));
     const char *revision = json_string_value(json_object_get(model, "revision"));
     int r = list_candidates(capture, opener, json_object_get(model, "paths"), revision, &listing,
                             &failure);
 
+    if (r < 0 || !has_read_weights(capture, opener->root, &listing))
+        open_read_weights(capture, opener, r < 0 ? "/" : listing.path, &read);
+    if (read.count > 0) { /* the list of read files has them, so a restore compares them */
+        if (refers)
+            capture->models.set = read;
+        else
+            model_set_done(&read);
+        return NULL;
+    }
     /* A URL may contain a password, so it is never shown. */
     if (r < 0 && (!name || strstr(name, "://")))
         return text_copy("the command line of the engine names no model file");
@@ -220,11 +259,15 @@ int capture_models_open(struct capture *capture, struct error *error)
     CLEANUP(free_ptr) char *problem = NULL;
     int r;
 
-    find_engine_models(capture, &model, &files);
-    if (!named && !model && json_array_size(files) == 0)
+    if (capture->before_hooks && !named)
         return 0;
+    find_engine_models(capture, &model, &files);
     r = workload_access_read(capture_source_main(&capture->source)->pid, &access,
                              named ? error : NULL);
+    if (r == 0 && (r = capture_reads_take(capture, &access.opener, error)) < 0)
+        return r;
+    if (!named && !model && json_array_size(files) == 0)
+        return 0;
     if (r < 0)
         problem = text_copy("can't read the root directory of the workload");
     else if (model)

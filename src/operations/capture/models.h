@@ -22,8 +22,8 @@ struct capture_models {
 };
 
 /* Opens the files that the request names, or else those of the engine, and keeps the ones that a
- * target will have. Records what the engine has loaded. Changes nothing.
- * Errors, only for named ones: "model-path", "model-format". */
+ * target will have. Records what the source has read and loaded. Changes nothing.
+ * Errors: those of capture_reads_take(), and for named files "model-path" and "model-format". */
 int capture_models_open(struct capture *capture, struct error *error);
 
 /* For an object store, which gets bulk data while it is written: empties the set if the store is

@@ -16,6 +16,7 @@
 #include "operations/capture/group.h"
 #include "operations/capture/memory.h"
 #include "operations/capture/models.h"
+#include "operations/capture/reads.h"
 #include "operations/capture/source.h"
 #include "operations/hooks/source.h"
 
@@ -75,6 +76,7 @@ struct capture {
     struct capture_memory memory;
     struct capture_device_memory device_memory;
     struct capture_models models;
+    struct capture_reads reads;
     struct capture_digests digests;
     struct capture_extra_state extra_state;
     struct created_files created;

@@ -45,6 +45,8 @@ int restore_open_models(struct restore *restore, int user_namespace, struct erro
     /* A rehearsal shows that the processes can be restored, not that they are wanted. */
     int r = restore->ops->release ? compare_loaded_models(restore, &opener, error) : 0;
 
+    if (r == 0 && restore->ops->release)
+        r = restore_reads_start(restore, &opener, error);
     if (r < 0 || snapshot_contents(restore->snapshot)->model_count == 0)
         return r;
     r = snapshot_open_models(restore->snapshot, &opener, error);

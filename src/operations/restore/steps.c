@@ -318,12 +318,16 @@ int restore_complete_stopped_processes(struct restore *restore, struct error *er
         return r;
     /* First, because the longer a packet is dropped, the later it is sent again. */
     r = restore_open_connections(restore, error);
+    if (r == 0 && restore_reads_are_compared(&restore->reads)) /* a refusal saves the download */
+        r = restore_reads_finish(restore, error);
     if (r == 0)
         r = finish_verification(restore, error);
     if (r == 0)
         r = restore_load_memory(restore, error);
     if (r == 0)
         r = restore_await_models(restore, error);
+    if (r == 0)
+        r = restore_reads_finish(restore, error);
     if (r == 0)
         r = restore_reseed(restore, error);
     if (r == 0)
@@ -381,6 +385,7 @@ void restore_done(struct restore *restore)
     helper_free(restore->read_ahead);
     helper_free(restore->download);
     helper_free(restore->model_check);
+    restore_reads_done(&restore->reads);
     restore_device_memory_done(&restore->device_memory);
     fork_pool_done(&restore->fork_pool);
     postponed_watches_done(&restore->watches);

@@ -21,6 +21,7 @@
 #include "host/workload/phases.h"
 #include "operations/group/session.h"
 #include "operations/hooks/record.h"
+#include "operations/restore/reads.h"
 #include "operations/restore/restore.h"
 
 struct restore_gpus {
@@ -93,7 +94,8 @@ struct restore {
     struct helper *read_ahead;         /* reads memory of the processes meanwhile; or NULL */
     struct helper *download;           /* fills the cache from an object store; or NULL */
     struct helper *model_check;        /* checks model files meanwhile; or NULL */
-    struct leaf watchdog;              /* host/workload/watchdog.h */
+    struct restore_reads reads;
+    struct leaf watchdog; /* host/workload/watchdog.h */
     struct criu_installation criu;
     struct restore_gpus gpus;
     struct restore_device_memory device_memory;
@@ -121,6 +123,7 @@ struct restore {
                       .options = &(request)->options,            \
                       .any_files = (request)->any_files,         \
                       .append_output = (request)->append_output, \
+                      .reads = {.fd = -1},                       \
                       .images = -1,                              \
                       .lock = -1,                                \
                       .logs = -1,                                \

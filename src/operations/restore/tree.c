@@ -15,6 +15,7 @@
 #include "base/proc/namespaces.h"
 #include "data/store/store.h"
 #include "host/criu/images/renewed.h"
+#include "host/reads/recorder.h"
 #include "host/records/connections.h"
 #include "host/state/remap.h"
 #include "host/state/shared-memory.h"
@@ -326,6 +327,8 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
         return r;
     if (restore->own.view && has_own_shm(restore))
         forget_shm_directories(common->directories);
+    if (common->reads.fd >= 0 && restore->mode == WORKLOAD_OWN_PIDS)
+        restore->recorder = recorder_start_for_workload(options->state, restore->name);
     r = supervisor_start(&supervisor, &restore->supervisor, &begun, error);
     /* The other side has inherited these. With copies here, they would stay open if it dies. */
     close_fd(&restore->criu_sender);
@@ -350,6 +353,8 @@ static int tree_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
     leaf_done(&restore->port_keeper);
     if (stop == CRIU_STOP_RESTORED && restore->mode == WORKLOAD_OWN_PIDS)
         common->namespace_pid = restore->supervisor.pid;
+    if (stop == CRIU_STOP_READY && restore->recorder.socket >= 0)
+        recorder_attach(restore->recorder.socket, restore->supervisor.pid, common->reads.fd);
     if (stop == CRIU_STOP_DONE)
         restore->root = pid;
     return stop == CRIU_STOP_READY ? prepare_to_run(restore, error) : 0;
@@ -404,7 +409,11 @@ static int release_tree(struct restore *common, struct error *error)
     r = workload_save(restore->directory, &restore->workload, error);
     if (r == 0)
         r = restore_group_wait(&restore->common, error);
-    return r < 0 ? r : supervisor_release(&restore->supervisor, root, error);
+    if (r == 0)
+        r = supervisor_release(&restore->supervisor, root, error);
+    if (r == 0)
+        restore->recorder.pid = -1; /* it ends with the workload */
+    return r;
 }
 
 /* Removes what only CRIU has needed, and after a failure also the files that were brought back. */
@@ -487,6 +496,7 @@ static void tree_restore_done(struct tree_restore *restore)
 {
     workload_done(&restore->workload);
     credentials_done(&restore->user);
+    leaf_abandon(&restore->recorder);
     leaf_done(&restore->port_keeper);
     temporary_files_done(&restore->own);
     close_fd(&restore->machine);
@@ -514,6 +524,7 @@ static struct tree_restore tree_restore_new(const struct restore_target_ops *ops
                                  .shm = -1,
                                  .criu_sender = -1,
                                  .marker = MARKER_INIT,
+                                 .recorder = LEAF_INIT,
                                  .port_keeper = LEAF_INIT,
                                  .supervisor = SUPERVISOR_INIT,
                                  .own = TEMPORARY_FILES_INIT,

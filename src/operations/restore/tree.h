@@ -22,8 +22,9 @@ struct tree_restore {
     mode_t log_mode;
     /* Programs of the supervisor from the snapshot; -1: not needed. */
     int root_process, gpu_library;
-    int shm;         /* filled tmpfs for its own /dev/shm; -1: it gets none, or an empty one */
-    int criu_sender; /* CRIU sends its own socket through this one */
+    int shm;              /* filled tmpfs for its own /dev/shm; -1: it gets none, or an empty one */
+    int criu_sender;      /* CRIU sends its own socket through this one */
+    struct leaf recorder; /* host/reads/recorder.h */
     struct leaf port_keeper; /* keeps ports and names until CRIU has bound them */
     /* Addresses of the source that a network of its own gets. */
     struct network_address own_addresses[NETWORK_MOVES_MAXIMUM];

@@ -181,6 +181,7 @@ struct capture_request operation_capture_request(struct operation *operation, js
         .compression = settings->compression,
         .exclusions = (const char *const *)settings->exclusions,
         .models = operation->models.paths[0] ? (const char *const *)operation->models.paths : NULL,
+        .reads = operation->reads,
         .skip_engine_model = operation->models.none,
         /* A new container would lack a model that this one has downloaded. */
         .models_before_usec = (uint64_t)operation_started_usec(operation),

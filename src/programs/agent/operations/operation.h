@@ -48,6 +48,7 @@ struct operation {
     json_t *arguments;        /* with which the container was started, without our entry point */
     struct pod_engine engine; /* of a capture */
     struct pod_models models; /* the same */
+    const struct read_source *reads; /* of a source that this operation has started; or NULL */
     struct store *store;
     bool caches_document; /* the operator names its snapshots, so the cache can do without the store
                            */

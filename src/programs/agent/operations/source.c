@@ -24,6 +24,7 @@
 #include "programs/agent/operations/gate.h"
 #include "programs/agent/operations/notify.h"
 #include "programs/agent/operations/operation.h"
+#include "programs/agent/operations/recorder.h"
 #include "programs/agent/operations/waiting.h"
 
 enum {
@@ -207,15 +208,19 @@ static int save_when_warm(struct operation *operation, struct error *error)
 
 static int start_and_save(struct operation *operation, struct error *error)
 {
+    CLEANUP(source_recorder_done) struct source_recorder recorder;
     pid_t restored;
     int r = operation_check_request(operation, error);
 
+    source_recorder_init(&recorder, operation);
     if (r == 0)
         r = operation_read_engine(operation, error);
     if (r == 0)
         r = gate_close(operation, error);
-    if (r == 0 && target_read_use(&operation->container, &restored) == TARGET_WAITS)
+    if (r == 0 && target_read_use(&operation->container, &restored) == TARGET_WAITS) {
+        source_recorder_start(&recorder);
         r = start_command(operation, error);
+    }
     if (r == 0)
         r = await_command(operation, error);
     if (r == 0)

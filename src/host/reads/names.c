@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "host/reads/names.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <limits.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "data/copy/digest.h"
+#include "data/model/lookup.h"
+
+enum { TEXT_MAXIMUM = 1 << 20, SETTINGS_MAXIMUM = 64 << 10, NAMES_MAXIMUM = 4096 };
+
+#define SEPARATORS " \t\r\n=,:;\"'{}[]()<>|&"
+
+/* These differ between machines of one kind, or change with the installation of any package. */
+static const char *const machine_files[] = {
+    "/etc/hosts",         "/etc/hostname",         "*resolv.conf",
+    "*/machine-id",       "/etc/passwd",           "/etc/group",
+    "/etc/ld.so.cache",   "*/gconv-modules.cache", "*/os-release",
+    "/etc/lsb-release",   "/etc/debian_version",   "/run/utmp",
+    "/run/systemd/*",     "/run/udev/*",           "/run/nvidia*",
+    "/run/stasis/*",      "/var/lib/sss/*",        "*/.git/*",
+    "*.dist-info/RECORD", "*/stored_tokens",       NULL};
+
+static const char *const cache_files[] = {"*/.cache/*",
+                                          "*/.triton/*",
+                                          "*/torchinductor_*/*",
+                                          "*/inductor_cache/*",
+                                          "*/torch_compile_cache/*",
+                                          "*/modelinfos/*",
+                                          NULL};
+
+/* A Python package may have a folder of such a name, too. */
+static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", "*/ComputeCache/*",
+                                                     NULL};
+
+/* Poetry and uv keep whole environments in a cache, and engines keep models there. */
+static const char *const installed_files[] = {
+    "*/site-packages/*", "*/dist-packages/*", "*/models--*/*", "*.safetensors", "*.gguf", NULL};
+
+static bool matches_any_pattern(const char *const *patterns, const char *path)
+{
+    for (; *patterns; patterns++)
+        if (fnmatch(*patterns, path, 0) == 0)
+            return true;
+    return false;
+}
+
+struct read_names read_names_new(int root)
+{
+    return (struct read_names){root, json_object(), json_object(), json_object(), json_object()};
+}
+
+void read_names_done(struct read_names *names)
+{
+    json_decref(names->commands);
+    json_decref(names->named);
+    json_decref(names->links);
+    json_decref(names->caches);
+}
+
+/* Takes `value`. The first one for a key stays. */
+static void remember_name(json_t *object, const char *key, json_t *value)
+{
+    if (json_object_size(object) < NAMES_MAXIMUM && !json_object_get(object, key))
+        (void)json_object_set_nocheck(object, key, value);
+    json_decref(value);
+}
+
+char *read_names_resolve(const struct read_names *names, const char *path)
+{
+    CLEANUP(close_fd) int fd = file_open_in_root(names->root, path, O_PATH, 0);
+
+    return fd < 0 ? NULL : model_real_path(names->root, fd);
+}
+
+/* `directory`: for a relative word; NULL if only absolute ones are paths. */
+static void add_path_word(struct read_names *names, const char *directory, const char *word,
+                          bool is_cache)
+{
+    CLEANUP(free_ptr) char *path = NULL, *real = NULL;
+    CLEANUP(close_fd) int direct = -1;
+
+    if (!*word || word[0] == '-' || strlen(word) >= PATH_MAX || (word[0] != '/' && !directory))
+        return;
+    path = word[0] == '/' ? text_copy(word)
+                          : text_format("%s/%s", directory[1] ? directory : "", word);
+    for (char *end = path + strlen(path) - 1; end > path && *end == '/'; end--)
+        *end = 0;
+    if (is_cache && strchr(word, '/'))
+        remember_name(names->caches, path, json_true());
+    real = read_names_resolve(names, path);
+    if (!real)
+        return;
+    remember_name(names->named, real, json_true());
+    direct = file_open_beneath(names->root, path + strspn(path, "/"), O_PATH, 0);
+    if (direct == -ELOOP)
+        remember_name(names->links, real, json_string_nocheck(path));
+}
+
+/* A path may have blanks and commas, so a whole item and its value are tried as well as its words.
+ * `*follows_cache`: the word before has had "cache" in it, as in `--cache-dir PATH`. */
+static void add_item_paths(struct read_names *names, const char *directory, char *item,
+                           bool *follows_cache)
+{
+    const char *value = strchr(item, '=');
+
+    if (strpbrk(value ? value + 1 : item, SEPARATORS))
+        add_path_word(names, directory, value ? value + 1 : item, false);
+    for (char *rest = item, *word; (word = strtok_r(NULL, SEPARATORS, &rest));) {
+        add_path_word(names, directory, word, *follows_cache);
+        *follows_cache = !strchr(word, '/') && strcasestr(word, "cache");
+    }
+}
+
+/* `text` has items that end with a zero byte, and is changed. */
+static void add_text_items(struct read_names *names, const char *directory, char *text,
+                           size_t length)
+{
+    bool follows_cache = false;
+
+    for (char *item = text, *next; item < text + length; item = next) {
+        next = item + strlen(item) + 1;
+        add_item_paths(names, directory, item, &follows_cache);
+    }
+}
+
+static char *find_working_directory(const struct read_names *names, pid_t pid)
+{
+    CLEANUP(free_ptr) char *link = text_format("/proc/%d/cwd", (int)pid);
+    CLEANUP(close_fd) int fd = open(link, O_PATH | O_CLOEXEC);
+
+    return fd < 0 ? NULL : model_real_path(names->root, fd);
+}
+
+static int read_process_text(pid_t pid, const char *name, char **ret_text, size_t *ret_length)
+{
+    CLEANUP(free_ptr) char *path = text_format("/proc/%d/%s", (int)pid, name);
+
+    return file_read(AT_FDCWD, path, TEXT_MAXIMUM, ret_text, ret_length);
+}
+
+void read_names_add_process(struct read_names *names, pid_t pid)
+{
+    CLEANUP(free_ptr) char *arguments = NULL, *variables = NULL, *directory = NULL;
+    char key[DIGEST_HEX_LENGTH + 1];
+    struct digest digest;
+    size_t length = 0;
+
+    if (read_process_text(pid, "cmdline", &arguments, &length) < 0 || length == 0 ||
+        digest_bytes(arguments, length, &digest) < 0)
+        return;
+    digest_to_hex(&digest, key);
+    if (json_object_get(names->commands, key) || json_object_size(names->commands) == NAMES_MAXIMUM)
+        return;
+    remember_name(names->commands, key, json_true());
+    directory = find_working_directory(names, pid);
+    add_text_items(names, directory, arguments, length);
+    if (read_process_text(pid, "environ", &variables, &length) == 0)
+        add_text_items(names, NULL, variables, length);
+}
+
+void read_names_add_settings(struct read_names *names, pid_t pid, const char *real, int fd)
+{
+    CLEANUP(free_ptr) char *text = NULL, *directory = NULL;
+    bool follows_cache = false;
+    ssize_t length;
+
+    if (!json_object_get(names->named, real))
+        return;
+    text = allocate(SETTINGS_MAXIMUM + 1);
+    length = pread(fd, text, SETTINGS_MAXIMUM, 0);
+    if (length <= 0 || length == SETTINGS_MAXIMUM || memchr(text, 0, (size_t)length))
+        return;
+    directory = find_working_directory(names, pid);
+    /* Most words of a text are no paths. */
+    for (char *rest = text, *word; (word = strtok_r(NULL, SEPARATORS, &rest));) {
+        if (strchr(word, '/'))
+            add_path_word(names, directory, word, follows_cache);
+        follows_cache = !strchr(word, '/') && strcasestr(word, "cache");
+    }
+}
+
+void read_names_resolve_caches(struct read_names *names)
+{
+    json_auto_t *given = json_copy(names->caches);
+
+    for (void *at = json_object_iter(given); at; at = json_object_iter_next(given, at)) {
+        CLEANUP(free_ptr) char *real = read_names_resolve(names, json_object_iter_key(at));
+
+        if (real)
+            remember_name(names->caches, real, json_true());
+    }
+}
+
+/* Returns the value for the path or else for the nearest folder above it, except "/". `*ret_rest`
+ * is what follows that folder. */
+static const json_t *find_nearest_folder(const json_t *object, const char *path,
+                                         const char **ret_rest)
+{
+    for (const char *end = path + strlen(path); end && end > path;
+         end = memrchr(path, '/', (size_t)(end - path))) {
+        const json_t *value = json_object_getn(object, path, (size_t)(end - path));
+
+        if (value) {
+            *ret_rest = end;
+            return value;
+        }
+    }
+    return NULL;
+}
+
+char *read_names_find_path(const struct read_names *names, const char *real)
+{
+    const char *rest = real;
+    const json_t *link = find_nearest_folder(names->links, real, &rest);
+
+    return text_format("%s%s", link ? json_string_value(link) : "", rest);
+}
+
+bool read_names_differ_by_design(const struct read_names *names, const char *real)
+{
+    const char *rest = NULL;
+
+    if (matches_any_pattern(machine_files, real))
+        return true;
+    if (matches_any_pattern(installed_files, real) ||
+        (json_object_get(names->named, real) && !json_object_get(names->caches, real)))
+        return false;
+    return matches_any_pattern(cache_files, real) ||
+           (matches_any_pattern(cache_files_but_python, real) && !text_ends_with(real, ".py")) ||
+           find_nearest_folder(names->caches, real, &rest);
+}

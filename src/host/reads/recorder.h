@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The recorder is a process beside a workload that keeps the record of the files that it reads
+ * (record.h). The workload never waits for it, and loses nothing but that record if it dies. It is
+ * outside the workload's namespaces, and ends with the workload.
+ */
+#pragma once
+
+#include <jansson.h>
+
+#include "base/basic/leaf.h"
+#include "host/reads/marks.h"
+
+/* In the directory of a workload of this machine (host/records/workloads.h). */
+#define RECORDER_SOCKET "reads"
+
+/* All members are borrowed, and those after `life` are optional. */
+struct recorder_plan {
+    const char *directory; /* absolute; it listens on the socket `name` there */
+    const char *name;
+    enum leaf_life life;
+    mount_filter *watches;
+    const void *context;
+};
+
+/* Starts a recorder, which ends if its socket is closed before recorder_attach(). Without one, the
+ * leaf stays LEAF_INIT, and the checkpoint reports that it has no record. */
+struct leaf recorder_start(const struct recorder_plan *plan);
+
+/* The same for a workload of this machine. That recorder outlives the caller. */
+struct leaf recorder_start_for_workload(const char *state, const char *name);
+
+/* Lets it watch the mount namespace of a process until that ends, and waits until it does. It may
+ * be called from another pid namespace, with a pid of that. `earlier`: for a restored workload, the
+ * open READ_FILES_NAME of its snapshot; else -1. */
+void recorder_attach(int socket, pid_t pid, int earlier);
+
+/* Sets what read_record_describe() returns, with all files that were closed before the call.
+ * `socket_file` is the recorder's socket, opened with O_PATH. As long as `*ret_session` is open,
+ * the caller may open files of the workload without making them a part of the record. Returns 0 or
+ * a negative errno. -EOVERFLOW: the workload has read too many files, or too fast. */
+int recorder_ask(int socket_file, json_t **ret_list, int *ret_session);

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "operations/capture/reads.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#include "base/basic/file.h"
+#include "base/basic/json-build.h"
+#include "base/basic/text.h"
+#include "data/copy/helper.h"
+#include "data/model/fingerprint.h"
+#include "data/model/lookup.h"
+#include "host/files/path.h"
+#include "host/reads/compare.h"
+#include "host/reads/recorder.h"
+#include "host/state/file-uses.h"
+#include "host/workload/own-files.h"
+#include "operations/capture/steps.h"
+
+enum { LARGE_BYTES = 1 << 20 };
+
+/* Whether a restore is refused if a file differs. An engine is expected to be what a cold start
+ * would be, and any other program to continue where it was. */
+static bool are_reads_binding(const struct capture *capture)
+{
+    return capture->request->reads || hooks_are_chosen(&capture->request->hooks);
+}
+
+/* -ENOENT: the source has never had a recorder. */
+static int ask_source_recorder(struct capture *capture, json_t **ret_list)
+{
+    const struct workload *workload = capture->source.workload;
+    CLEANUP(free_ptr) char *path = NULL;
+    CLEANUP(close_fd) int file = -1;
+
+    if (capture->request->reads && capture->request->reads->socket_file < 0)
+        return -ESRCH;
+    if (capture->request->reads)
+        return recorder_ask(capture->request->reads->socket_file, ret_list,
+                            &capture->reads.session);
+    if (!workload || workload->mode != WORKLOAD_OWN_PIDS)
+        return -ENOENT;
+    path = workload_path(capture->request->state, workload->name, RECORDER_SOCKET);
+    file = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    return file < 0 ? -errno : recorder_ask(file, ret_list, &capture->reads.session);
+}
+
+static void note_missing_record(const struct capture *capture, int result)
+{
+    if (result == -ENOENT || capture->before_hooks || !are_reads_binding(capture))
+        return;
+    if (result == -EOVERFLOW)
+        reporter_notef(capture->request->reporter,
+                       "The workload has read more than %d files, or too many at once, so a "
+                       "restore compares only its model and its open files [reads-unknown]",
+                       READ_FILES_MAXIMUM);
+    else
+        reporter_notef(capture->request->reporter,
+                       "The recorder of the workload does not answer (%s), so a restore compares "
+                       "only its model and its open files [reads-unknown]",
+                       strerror(-result));
+}
+
+/* A file is recorded when it is closed. One that is still open is compared as that, and a restore
+ * may have to bring it back first. */
+static void mark_files_in_use(struct capture *capture)
+{
+    json_auto_t *uses = file_uses_read(&capture->source.tree);
+
+    for (void *at = json_object_iter(uses); at; at = json_object_iter_next(uses, at)) {
+        const char *real = json_object_iter_key(at);
+        json_t *entry = json_object_get(capture->reads.files, real);
+
+        if (!entry || file_uses_find(uses, real) & (FILE_USE_WRITTEN | FILE_USE_MAPPED_FOR_WRITING))
+            (void)json_object_set_new_nocheck(capture->reads.files, real, json_object());
+        else if (!json_object_get(entry, "changed") && !json_object_get(entry, "real"))
+            (void)json_object_set_new(entry, "exempt", json_true());
+    }
+}
+
+struct read_check {
+    const json_t *list;
+    const struct file_opener *opener;
+    unsigned char *verdicts; /* shared with the helper */
+};
+
+static void read_check_done(struct read_check *check)
+{
+    if (check->verdicts)
+        helper_memory_free(check->verdicts, READ_FILES_MAXIMUM);
+}
+
+static int run_read_check(void *context, const struct progress *progress, struct error *error)
+{
+    const struct read_check *check = context;
+
+    (void)progress;
+    return read_files_compare(check->list, check->opener, check->verdicts, error);
+}
+
+int capture_reads_take(struct capture *capture, const struct file_opener *opener,
+                       struct error *error)
+{
+    CLEANUP(read_check_done) struct read_check check = {0};
+    json_auto_t *list = NULL;
+    int r = ask_source_recorder(capture, &list);
+
+    if (r < 0)
+        note_missing_record(capture, r);
+    if (r < 0 || capture->before_hooks)
+        return 0;
+    check = (struct read_check){list, opener, helper_memory(READ_FILES_MAXIMUM)};
+    if (!check.verdicts)
+        return error_set(error, "out-of-memory", ENOMEM, "Can't compare the files that were read");
+    r = helper_run(run_read_check, &check, NULL, error);
+    if (r < 0)
+        return r;
+    capture->reads.files = json_object();
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        json_t *entry = json_array_get(list, i);
+        CLEANUP(free_ptr) char *real = read_file_real_path(entry);
+
+        if (check.verdicts[i] == READ_CHANGED || check.verdicts[i] == READ_SAMPLED)
+            (void)json_object_set_new(entry, "changed",
+                                      json_boolean(check.verdicts[i] == READ_CHANGED));
+        (void)json_object_set_nocheck(capture->reads.files, real, entry);
+    }
+    mark_files_in_use(capture);
+    return 0;
+}
+
+enum read_history capture_reads_find(const struct capture_reads *reads, int root, int fd)
+{
+    CLEANUP(free_ptr) char *real = reads->files && fd >= 0 ? model_real_path(root, fd) : NULL;
+    const json_t *entry = json_object_get(reads->files, real);
+
+    if (!entry)
+        return HISTORY_UNKNOWN;
+    if (!fingerprint_exists(entry))
+        return HISTORY_USED;
+    /* For a model, a write between the samples is enough. */
+    return json_object_get(entry, "changed") ? HISTORY_CHANGED : HISTORY_READ;
+}
+
+json_t *capture_reads_list_large(const struct capture_reads *reads, const char *folder)
+{
+    json_t *paths = json_array(), *entry;
+    const char *real;
+
+    json_object_foreach(reads->files, real, entry)
+    {
+        if (json_integer_value(json_object_get(entry, "bytes")) >= LARGE_BYTES &&
+            (!folder[1] || path_is_within(real, folder)))
+            (void)json_array_append_new(paths, json_string(real));
+    }
+    return paths;
+}
+
+void capture_reads_exempt(struct capture_reads *reads, int root, int fd)
+{
+    CLEANUP(free_ptr) char *real = reads->files && fd >= 0 ? model_real_path(root, fd) : NULL;
+    json_t *files = real ? reads->files : NULL, *entry = json_object_get(files, real);
+
+    if (entry)
+        (void)json_object_set_new(entry, "exempt", json_true());
+    for (void *at = entry ? NULL : json_object_iter(files); at;
+         at = json_object_iter_next(files, at))
+        if (path_is_within(json_object_iter_key(at), real))
+            (void)json_object_set_new(json_object_iter_value(at), "exempt", json_true());
+}
+
+static json_t *list_counted_files(const struct capture *capture, struct similar_notes *changed)
+{
+    const struct read_source *source = capture->request->reads;
+    json_t *list = json_array(), *entry;
+    const char *real;
+
+    json_object_foreach(capture->reads.files, real, entry)
+    {
+        CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "path"));
+
+        if (!fingerprint_exists(entry) || json_object_get(entry, "exempt") ||
+            own_files_contain(capture->created.own.saved, real) ||
+            (source && (source->may_differ(path, source->context) ||
+                        source->may_differ(real, source->context))))
+            continue;
+        if (json_is_true(json_object_get(entry, "changed")) && are_reads_binding(capture))
+            similar_notes_add(changed,
+                              "%s has changed since the workload read it, so a restore that finds "
+                              "it like this is refused",
+                              path);
+        (void)json_object_del(entry, "changed");
+        (void)json_array_append(list, entry);
+    }
+    return list;
+}
+
+int capture_reads_save(struct capture *capture, struct error *error)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+    struct similar_notes changed = {0};
+    json_auto_t *document = NULL;
+    CLEANUP(close_fd) int fd = -1;
+    int r;
+
+    if (!capture->reads.files)
+        return 0;
+    document = json_build("{sb so}", "binding", (int)are_reads_binding(capture), "files",
+                          list_counted_files(capture, &changed));
+    similar_notes_report(&changed, capture->request->reporter, "file-changed");
+    text = json_dumps(document, JSON_COMPACT);
+    fd = file_open_beneath(snapshot_writer_directory(capture->snapshot.writer), READ_FILES_NAME,
+                           O_WRONLY | O_CREAT | O_EXCL, 0600);
+    r = fd < 0 ? fd : !text ? -ENOMEM : file_write_all(fd, text, strlen(text));
+    return r < 0 ? error_set(error, r == -ENOSPC ? "disk-full" : "snapshot-write", r,
+                             "Can't write " READ_FILES_NAME)
+                 : 0;
+}
+
+void capture_reads_done(struct capture_reads *reads)
+{
+    json_decref(STEAL_PTR(reads->files));
+    close_fd(&reads->session);
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files that the source has read, if Stasis has started it (host/reads/recorder.h). */
+#pragma once
+
+#include <jansson.h>
+
+#include "base/basic/error.h"
+#include "base/proc/open-as.h"
+
+struct capture;
+
+struct capture_reads {
+    json_t *files; /* entries by their real paths; NULL: there is no record */
+    int session;   /* with the recorder, or -1 */
+};
+
+enum read_history {
+    HISTORY_UNKNOWN, /* it is not in the record */
+    HISTORY_USED,    /* the workload has written it or has it open, so it has no fingerprint */
+    HISTORY_READ,
+    HISTORY_CHANGED, /* since it was read */
+};
+
+/* Gets the record, and finds the files that have changed since they were read. Errors: those of
+ * helper_run(). */
+int capture_reads_take(struct capture *capture, const struct file_opener *opener,
+                       struct error *error);
+
+/* `root`: the open "/" of the workload. */
+enum read_history capture_reads_find(const struct capture_reads *reads, int root, int fd);
+
+/* Returns a new array with the real paths of the files that may be weights by their size, below a
+ * real `folder`. */
+json_t *capture_reads_list_large(const struct capture_reads *reads, const char *folder);
+
+/* Leaves a file or the files below a folder out of the snapshot's list, because they are compared
+ * in another way. */
+void capture_reads_exempt(struct capture_reads *reads, int root, int fd);
+
+/* Writes the list into the snapshot, and reports the changed files. Error: "snapshot-write". */
+int capture_reads_save(struct capture *capture, struct error *error);
+
+void capture_reads_done(struct capture_reads *reads);
