@@ -12,7 +12,6 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
-#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
 #include "data/model/lookup.h"
@@ -165,12 +164,11 @@ static void add_read_file(struct read_record *record, const char *real, int fd, 
         return;
     entry = new_read_entry(record, real, known, pid);
     (void)json_object_set(entry, member, version);
-    if (is_own_file(record, st)) {
+    if (is_own_file(record, st))
         (void)json_object_set_new(entry, "own", json_true());
-    } else if (!is_module && !is_code_or_token(real, fd)) {
+    else if (!is_module && !is_code_or_token(real, fd))
         (void)fingerprint_take(entry, fd, st->stx_size > SMALL_BYTES, &record->budget);
-        read_names_add_settings(&record->names, pid, real, fd);
-    }
+    read_names_add_settings(&record->names, pid, real, fd);
     (void)json_object_set_nocheck(record->files, real, entry);
     if (json_object_size(record->files) >= READ_FILES_MAXIMUM)
         prune_read_files(record);

@@ -113,7 +113,7 @@ int capture_reads_take(struct capture *capture, const struct file_opener *opener
     check = (struct read_check){list, opener, helper_memory(READ_FILES_MAXIMUM)};
     if (!check.verdicts)
         return error_set(error, "out-of-memory", ENOMEM, "Can't compare the files that were read");
-    r = helper_run(run_read_check, &check, NULL, error);
+    r = json_array_size(list) > 0 ? helper_run(run_read_check, &check, NULL, error) : 0;
     if (r < 0)
         return r;
     capture->reads.files = json_object();
