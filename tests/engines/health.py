@@ -107,7 +107,7 @@ def test_each_rank_is_asked(machine, name, flag):
            "missingTexts" in json.dumps(hooks), "ranks" in hooks["recipe"]), (["request"], False, False))
     machine.must("stop", "llm")
     server.faults.write_text("fail rank-2")
-    code, message = refusal(machine, "restore", "llm", "--detach")
+    code, message = refusal(machine, "restore", "llm", "--detach", "--any-files")
     equal(code, "canary-silent")
     contains(message, "Data-parallel rank 2")
     server.faults.unlink()

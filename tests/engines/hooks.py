@@ -268,7 +268,7 @@ def test_changed_weights_on_disk(machine):
     machine.must("checkpoint", "llm", "--engine", "auto")
     for data, where in ((b"W" + good[1:], "/choices/0/text"), (good[:-1] + b"\xff", "/token_logprobs")):
         weights.write_bytes(data)
-        equal(fails(machine, "restore", "llm", "--detach")[0], "file-changed")
+        equal(fails(machine, "restore", "llm", "--detach", status=REFUSED)[0], "file-changed")
         code, output = fails(machine, "restore", "llm", "--detach", "--any-files")
         equal((code, running(machine)), ("canary-differs", []))
         contains(output, where)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A snapshot is valid for the files that its program has read (docs/read-files.md)."""
+import ctypes
 import json
 import os
 import pathlib
@@ -96,10 +97,14 @@ def find_recorders(machine):
     return [int(process.name) for process in pathlib.Path("/proc").glob("[0-9]*") if is_ours(process)]
 
 
-def has_caught_up(recorder):
-    """It then waits in poll(2) without a time limit."""
-    call = pathlib.Path(f"/proc/{recorder}/syscall").read_text().split()
-    return call[0] == "7" and call[3].endswith("ffffffff")
+def await_recorder(machine, *timeouts):
+    """It has caught up when it waits in poll(2): for 5000 ms with modules to hash, or else for ever."""
+    recorder, = find_recorders(machine)
+
+    def timeout():
+        call = pathlib.Path(f"/proc/{recorder}/syscall").read_text().split()
+        return ctypes.c_int(int(call[3], 16)).value if call[0] == "7" else None
+    wait_until(lambda: timeout() in timeouts, "the recorder")
 
 
 def test_a_changed_file_is_refused_by_name(machine):
@@ -121,7 +126,7 @@ def test_a_changed_file_is_refused_by_name(machine):
     contains(reader.restore("--any-files"), "keys has changed since the workload read it [file-differs]")
     reader.shell("rm -r keys pkg")
     equal(reader.restore(), "", "the notes of a target without the files")
-    wait_until(lambda: not find_recorders(machine), "the end of the recorders")
+    equal(find_recorders(machine), [], "recorders after the end of their workloads")
 
 
 def test_without_an_engine_a_change_is_a_note(machine):
@@ -156,21 +161,31 @@ def test_a_file_counts_as_it_was_when_it_was_read(machine):
 def test_a_package_that_is_upgraded_before_the_checkpoint(machine):
     reader = Reader(machine, {"module.py": "VERSION = 1"})
     reader.start("import module")
-    recorder, = find_recorders(machine)
-    wait_until(lambda: has_caught_up(recorder), "the recorder")
+    await_recorder(machine, 5000, -1)
     reader.write("module.py", "VERSION = 2")
     contains(reader.save(), "module.py has changed since the workload read it")
     reader.expect_refused("module.py")
 
 
-@pytest.mark.parametrize("naming", ["argument", "variable", "settings"])
+@pytest.mark.long
+def test_a_package_that_is_installed_again_before_the_checkpoint(machine):
+    reader = Reader(machine, {"module.py": "VERSION = 1"})
+    reader.start("import module")
+    await_recorder(machine, -1)
+    reader.shell("cp module.py new; mv new module.py")
+    equal(reader.save() + reader.restore(), "", "the notes")
+
+
+@pytest.mark.parametrize("naming", ["argument", "variable", "settings", "included"])
 @pytest.mark.long(but=["settings"])
 def test_a_renewal_may_only_change_a_link(machine, naming):
     reader = Reader(machine, {f"archive/{number}.pem": f"certificate {number}" for number in (1, 2, 3)})
     reader.shell("mkdir live; ln -s ../archive/1.pem live/cert.pem")
-    reader.write("server.yaml", "ssl-certfile: 'live/cert.pem'\r\n")
+    folder = f"{reader.work}/" * (naming == "included")
+    reader.write("server.yaml", f"ssl-certfile: '{folder}live/cert.pem'\r\n")
     arguments = {"argument": ["--ssl-certfile=live/cert.pem"], "settings": ["--config", "server.yaml"]}.get(naming, [])
-    reader.start("read('server.yaml', 'live/cert.pem')", *arguments,
+    # As nginx does, it reads the certificate while its settings are still open.
+    reader.start("with open('server' + '.yaml'): read(os.path.join('live', 'cert' + '.pem'))", *arguments,
                  variables=[f"CERTIFICATE={reader.work}/live/cert.pem"] * (naming == "variable"))
     reader.save("--leave-running")
     reader.shell("ln -sf ../archive/2.pem live/cert.pem")
@@ -194,12 +209,14 @@ BY_DESIGN = {
     "hub/token": "hf_first",
     "venv/torch-2.dist-info/RECORD": "lines",
     "etc/resolv.conf": "nameserver 127.0.0.1",
+    "other/daemon.pid": "1",
+    "other/old.log": "line",
     "rewritten": "first",
     "replaced": "first",
     "appended.log": "first",
 }
 STILL_COUNTED = {"home/.cache/pypoetry/site-packages/module.py": "A = 1", "source/mem_cache/radix.py": "A = 1",
-                 "by-variable/tls.key": "key", "api-token": "abc"}
+                 "by-variable/tls.key": "key", "api-token": "abc", "plain/keys": "key"}
 
 
 def test_what_differs_by_design_does_not_count(machine):
@@ -213,6 +230,7 @@ for name in "replaced", "created":
 read("created")
 log = open("appended.log", "a")
 """, "--key", "by-variable/tls.key", "--compilation-config", '{"cache_dir": "./by-argument"}',
+                 "--no-cache", "./plain",
                  variables=[f"VLLM_CACHE_ROOT={reader.work}/by-variable"])
     equal(reader.save(), "", "the notes")
     for name in [*BY_DESIGN, "created"]:

@@ -284,7 +284,8 @@ int model_records_compare(const json_t *records, const struct model_comparison *
     similar_notes_report(&changes.absent, changes.has_files ? reporter : NULL, "model-unchecked");
     if (r < 0 || changes.count == 0)
         return r;
-    return error_set(error, "model-changed", 0, "The model has changed since the checkpoint: %s%s",
+    return error_set(error, "model-changed", 0,
+                     "The model or its settings have changed since the checkpoint: %s%s",
                      changes.text.data ? changes.text.data : "",
                      changes.count > NAMED_MAXIMUM ? "; and more" : "");
 }

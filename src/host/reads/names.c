@@ -15,18 +15,36 @@
 #include "data/model/lookup.h"
 
 enum { TEXT_MAXIMUM = 1 << 20, SETTINGS_MAXIMUM = 64 << 10, NAMES_MAXIMUM = 4096 };
+enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings come first */
 
 #define SEPARATORS " \t\r\n=,:;\"'{}[]()<>|&"
 
-/* These differ between machines of one kind, or change with the installation of any package. */
-static const char *const machine_files[] = {
-    "/etc/hosts",         "/etc/hostname",         "*resolv.conf",
-    "*/machine-id",       "/etc/passwd",           "/etc/group",
-    "/etc/ld.so.cache",   "*/gconv-modules.cache", "*/os-release",
-    "/etc/lsb-release",   "/etc/debian_version",   "/run/utmp",
-    "/run/systemd/*",     "/run/udev/*",           "/run/nvidia*",
-    "/run/stasis/*",      "/var/lib/sss/*",        "*/.git/*",
-    "*.dist-info/RECORD", "*/stored_tokens",       NULL};
+/* These differ between machines of one kind, or change with each run or any new package. */
+static const char *const volatile_files[] = {"/etc/hosts",
+                                             "/etc/hostname",
+                                             "*resolv.conf",
+                                             "*/machine-id",
+                                             "/etc/passwd",
+                                             "/etc/group",
+                                             "/etc/ld.so.cache",
+                                             "*/gconv-modules.cache",
+                                             "*/os-release",
+                                             "/etc/lsb-release",
+                                             "/etc/debian_version",
+                                             "/run/utmp",
+                                             "/run/systemd/*",
+                                             "/run/udev/*",
+                                             "/run/nvidia*",
+                                             "/run/stasis/*",
+                                             "/var/lib/sss/*",
+                                             "*/.git/*",
+                                             "*.dist-info/RECORD",
+                                             "*/stored_tokens",
+                                             "*.log",
+                                             "*.log.[0-9]*",
+                                             "/var/log/*",
+                                             "*.pid",
+                                             NULL};
 
 static const char *const cache_files[] = {"*/.cache/*",
                                           "*/.triton/*",
@@ -54,7 +72,7 @@ static bool matches_any_pattern(const char *const *patterns, const char *path)
 
 struct read_names read_names_new(int root)
 {
-    return (struct read_names){root, json_object(), json_object(), json_object(), json_object()};
+    return (struct read_names){root, json_object(), json_object(), json_object(), json_object(), 0};
 }
 
 void read_names_done(struct read_names *names)
@@ -80,9 +98,24 @@ char *read_names_resolve(const struct read_names *names, const char *path)
     return fd < 0 ? NULL : model_real_path(names->root, fd);
 }
 
+enum word_role {
+    WORD_MENTIONS, /* only its links matter */
+    WORD_NAMES,
+    WORD_NAMES_CACHE,
+};
+
+/* Returns the role of the word that follows, as in `--cache-dir PATH` but not `--no-cache PATH`. */
+static enum word_role find_next_role(const char *word)
+{
+    return strcasestr(word, "cache") && !strchr(word, '/') && !text_starts_with(word, "--no-") &&
+                   !text_starts_with(word, "--enable") && !text_starts_with(word, "--disable")
+               ? WORD_NAMES_CACHE
+               : WORD_NAMES;
+}
+
 /* `directory`: for a relative word; NULL if only absolute ones are paths. */
 static void add_path_word(struct read_names *names, const char *directory, const char *word,
-                          bool is_cache)
+                          enum word_role role)
 {
     CLEANUP(free_ptr) char *path = NULL, *real = NULL;
     CLEANUP(close_fd) int direct = -1;
@@ -93,41 +126,35 @@ static void add_path_word(struct read_names *names, const char *directory, const
                           : text_format("%s/%s", directory[1] ? directory : "", word);
     for (char *end = path + strlen(path) - 1; end > path && *end == '/'; end--)
         *end = 0;
-    if (is_cache && strchr(word, '/'))
+    if (role == WORD_NAMES_CACHE && strchr(word, '/'))
         remember_name(names->caches, path, json_true());
     real = read_names_resolve(names, path);
     if (!real)
         return;
-    remember_name(names->named, real, json_true());
+    if (role != WORD_MENTIONS)
+        remember_name(names->named, real, json_true());
     direct = file_open_beneath(names->root, path + strspn(path, "/"), O_PATH, 0);
     if (direct == -ELOOP)
         remember_name(names->links, real, json_string_nocheck(path));
 }
 
-/* A path may have blanks and commas, so a whole item and its value are tried as well as its words.
- * `*follows_cache`: the word before has had "cache" in it, as in `--cache-dir PATH`. */
-static void add_item_paths(struct read_names *names, const char *directory, char *item,
-                           bool *follows_cache)
-{
-    const char *value = strchr(item, '=');
-
-    if (strpbrk(value ? value + 1 : item, SEPARATORS))
-        add_path_word(names, directory, value ? value + 1 : item, false);
-    for (char *rest = item, *word; (word = strtok_r(NULL, SEPARATORS, &rest));) {
-        add_path_word(names, directory, word, *follows_cache);
-        *follows_cache = !strchr(word, '/') && strcasestr(word, "cache");
-    }
-}
-
-/* `text` has items that end with a zero byte, and is changed. */
+/* `text` has items that end with a zero byte, and is changed. A path may have blanks and commas, so
+ * the whole value of an item is tried as well as its words. */
 static void add_text_items(struct read_names *names, const char *directory, char *text,
                            size_t length)
 {
-    bool follows_cache = false;
+    enum word_role role = WORD_NAMES;
 
     for (char *item = text, *next; item < text + length; item = next) {
+        const char *value = strchr(item, '=') ? strchr(item, '=') + 1 : item;
+
         next = item + strlen(item) + 1;
-        add_item_paths(names, directory, item, &follows_cache);
+        if (strpbrk(value, SEPARATORS))
+            add_path_word(names, directory, value, WORD_NAMES);
+        for (char *rest = item, *word; (word = strtok_r(NULL, SEPARATORS, &rest));) {
+            add_path_word(names, directory, word, role);
+            role = find_next_role(word);
+        }
     }
 }
 
@@ -166,24 +193,26 @@ void read_names_add_process(struct read_names *names, pid_t pid)
         add_text_items(names, NULL, variables, length);
 }
 
-void read_names_add_settings(struct read_names *names, pid_t pid, const char *real, int fd)
+void read_names_add_text(struct read_names *names, pid_t pid, const char *real, int fd)
 {
+    const bool is_named = json_object_get(names->named, real) != NULL;
     CLEANUP(free_ptr) char *text = NULL, *directory = NULL;
-    bool follows_cache = false;
+    enum word_role role = WORD_NAMES;
     ssize_t length;
 
-    if (!json_object_get(names->named, real))
+    if (!is_named && (text_ends_with(real, ".py") || names->unnamed_texts >= UNNAMED_TEXTS_MAXIMUM))
         return;
+    names->unnamed_texts += !is_named;
     text = allocate(SETTINGS_MAXIMUM + 1);
     length = pread(fd, text, SETTINGS_MAXIMUM, 0);
     if (length <= 0 || length == SETTINGS_MAXIMUM || memchr(text, 0, (size_t)length))
         return;
-    directory = find_working_directory(names, pid);
-    /* Most words of a text are no paths. */
+    directory = is_named ? find_working_directory(names, pid) : NULL;
     for (char *rest = text, *word; (word = strtok_r(NULL, SEPARATORS, &rest));) {
-        if (strchr(word, '/'))
-            add_path_word(names, directory, word, follows_cache);
-        follows_cache = !strchr(word, '/') && strcasestr(word, "cache");
+        /* Most words of a text are no paths, and a URL has two slashes after its colon. */
+        if (strpbrk(word, "/.") && !text_starts_with(word, "//"))
+            add_path_word(names, directory, word, is_named ? role : WORD_MENTIONS);
+        role = find_next_role(word);
     }
 }
 
@@ -228,7 +257,7 @@ bool read_names_differ_by_design(const struct read_names *names, const char *rea
 {
     const char *rest = NULL;
 
-    if (matches_any_pattern(machine_files, real))
+    if (matches_any_pattern(volatile_files, real))
         return true;
     if (matches_any_pattern(installed_files, real) ||
         (json_object_get(names->named, real) && !json_object_get(names->caches, real)))

@@ -2,7 +2,7 @@
 /*
  * What the names of files say about them. The kernel reports a file by its real path, without the
  * links that led there, but a renewal often changes only a link. So the paths in the arguments and
- * variables of a workload are resolved while it runs, and those in the settings that they name.
+ * variables of a workload are resolved while it runs, and those in its small text files.
  */
 #pragma once
 
@@ -11,11 +11,12 @@
 #include <sys/types.h>
 
 struct read_names {
-    int root;         /* "/" of the workload; borrowed */
-    json_t *commands; /* the command lines that were searched */
-    json_t *named;    /* real paths that a word stands for */
-    json_t *links;    /* for some of these, that word, if it leads through a link */
-    json_t *caches;   /* words that follow one with "cache" in it, as absolute paths */
+    int root;             /* "/" of the workload; borrowed */
+    json_t *commands;     /* the command lines that were searched */
+    json_t *named;        /* real paths that a word stands for */
+    json_t *links;        /* for some of these, that word, if it leads through a link */
+    json_t *caches;       /* words that follow one with "cache" in it, as absolute paths */
+    size_t unnamed_texts; /* that were searched */
 };
 
 struct read_names read_names_new(int root);
@@ -24,8 +25,9 @@ void read_names_done(struct read_names *names);
 /* Searches the arguments and variables of a process, once for each command line. */
 void read_names_add_process(struct read_names *names, pid_t pid);
 
-/* Searches a small file that the process has read, if a word has named it. */
-void read_names_add_settings(struct read_names *names, pid_t pid, const char *real, int fd);
+/* Searches a small text that the process has read. If no word has named it, as with an included
+ * file of settings, only the links of its absolute paths count. */
+void read_names_add_text(struct read_names *names, pid_t pid, const char *real, int fd);
 
 /* Adds the real paths of the caches. Their folders may not have existed when they were named. */
 void read_names_resolve_caches(struct read_names *names);
@@ -36,5 +38,5 @@ char *read_names_find_path(const struct read_names *names, const char *real);
 /* Returns where an absolute path leads now, or NULL. The caller frees it. */
 char *read_names_resolve(const struct read_names *names, const char *path);
 
-/* Whether the file describes the machine, or is in a cache. */
+/* Whether the file describes the machine, is a log or a pid file, or is in a cache. */
 bool read_names_differ_by_design(const struct read_names *names, const char *real);

@@ -136,20 +136,9 @@ static json_t *describe_module_version(const struct statx *st)
                         (long long)st->stx_mtime.tv_sec, st->stx_mtime.tv_nsec);
 }
 
-static json_t *new_read_entry(const struct read_record *record, const char *real,
-                              const json_t *known, pid_t pid)
-{
-    CLEANUP(free_ptr)
-    char *path =
-        json_object_get(known, "real") ? json_read_name(json_object_get(known, "path")) : NULL;
-
-    path = path ? path : read_names_find_path(&record->names, real);
-    return json_build("{so so* si}", "path", json_build_name(path), "real",
-                      text_equal(path, real) ? NULL : json_build_name(real), "reader", (int)pid);
-}
-
 /* A server imports thousands of modules, mostly without reading their sources. So these get only
- * the member "module" now, and a fingerprint when a checkpoint asks. `fd` may have O_PATH then. */
+ * the member "module" now, and a fingerprint from read_record_hash_modules(). `fd` may have O_PATH
+ * then. */
 static void add_read_file(struct read_record *record, const char *real, int fd, pid_t pid,
                           const struct statx *st)
 {
@@ -162,13 +151,14 @@ static void add_read_file(struct read_record *record, const char *real, int fd, 
     if (known && (json_equal(version, json_object_get(known, member)) ||
                   json_object_get(known, "own") || !is_replaced_by_reader(known, pid)))
         return;
-    entry = new_read_entry(record, real, known, pid);
+    entry = json_build("{si sO*}", "reader", (int)pid, "link", json_object_get(known, "link"));
+    record->has_new_modules |= is_module;
     (void)json_object_set(entry, member, version);
     if (is_own_file(record, st))
         (void)json_object_set_new(entry, "own", json_true());
     else if (!is_module && !is_code_or_token(real, fd))
         (void)fingerprint_take(entry, fd, st->stx_size > SMALL_BYTES, &record->budget);
-    read_names_add_settings(&record->names, pid, real, fd);
+    read_names_add_text(&record->names, pid, real, fd);
     (void)json_object_set_nocheck(record->files, real, entry);
     if (json_object_size(record->files) >= READ_FILES_MAXIMUM)
         prune_read_files(record);
@@ -223,9 +213,14 @@ void read_record_inherit(struct read_record *record, const json_t *list)
     for (size_t i = 0; i < json_array_size(list); i++) {
         json_t *entry = json_array_get(list, i);
         CLEANUP(free_ptr) char *real = read_file_real_path(entry);
+        json_t *again = json_object_get(record->files, real);
 
-        if (real && !json_object_get(record->files, real) &&
-            json_object_set_new(entry, "inherited", json_true()) == 0)
+        if (!real)
+            continue;
+        (void)json_object_set_new(again ? again : entry, "inherited", json_true());
+        if (json_object_get(entry, "real"))
+            (void)json_object_set(again ? again : entry, "link", json_object_get(entry, "path"));
+        if (!again)
             (void)json_object_set_nocheck(record->files, real, entry);
     }
     record->is_full |= json_object_size(record->files) > READ_FILES_MAXIMUM;
@@ -240,19 +235,25 @@ static bool is_own_path(const struct read_record *record, const char *real)
     return handle >= 0 && stat_regular_file(handle, &st) && is_written_inode(record, &st);
 }
 
-/* If a link has changed and its reader has followed it again, the later file takes the path. */
-static void follow_changed_link(struct read_record *record, const char *real, json_t *entry)
+/* The member "link" is the path by which a file was opened, if that is not its real one. Settings
+ * may be closed only after the files that they name, so it is not known at once. If the link has
+ * changed and its reader has followed it again, the later file takes it. */
+static void follow_file_link(struct read_record *record, const char *real, json_t *entry)
 {
-    CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "path"));
-    CLEANUP(free_ptr) char *now = read_names_resolve(&record->names, path);
-    json_t *later = now && !text_equal(now, real) ? json_object_get(record->files, now) : NULL;
+    CLEANUP(free_ptr) char *known = json_read_name(json_object_get(entry, "link"));
+    CLEANUP(free_ptr)
+    char *path = known ? STEAL_PTR(known) : read_names_find_path(&record->names, real);
+    CLEANUP(free_ptr)
+    char *now = text_equal(path, real) ? NULL : read_names_resolve(&record->names, path);
+    json_t *later = text_equal(now, real) ? NULL : json_object_get(record->files, now);
 
-    if (!later ||
-        !is_replaced_by_reader(entry, (pid_t)json_integer_value(json_object_get(later, "reader"))))
-        return;
-    (void)json_object_set_new(later, "real", json_build_name(now));
-    (void)json_object_set_new(later, "path", json_build_name(path));
-    (void)json_object_del(record->files, real);
+    if (later &&
+        is_replaced_by_reader(entry, (pid_t)json_integer_value(json_object_get(later, "reader")))) {
+        (void)json_object_set_new(later, "link", json_build_name(path));
+        (void)json_object_del(record->files, real);
+    } else if (!text_equal(path, real)) {
+        (void)json_object_set_new(entry, "link", json_build_name(path));
+    }
 }
 
 /* If the module has changed since, its former contents are unknown, and no file matches. A link
@@ -279,22 +280,36 @@ static void take_module_fingerprint(struct read_record *record, const char *real
         (void)fingerprint_take(entry, fd, st.stx_size > SMALL_BYTES, &record->budget);
 }
 
-static json_t *describe_read_file(struct read_record *record, const char *real, json_t *entry)
+void read_record_hash_modules(struct read_record *record)
 {
-    const bool is_exempt =
-        !json_object_get(entry, "inherited") && read_names_differ_by_design(&record->names, real);
-    json_t *described;
+    const char *real;
+    json_t *entry;
+
+    json_object_foreach(record->files, real, entry)
+    {
+        if (json_object_get(entry, "module") && !json_object_get(entry, "own") &&
+            !fingerprint_exists(entry))
+            take_module_fingerprint(record, real, entry);
+    }
+    record->has_new_modules = false;
+}
+
+static json_t *describe_read_file(const struct read_record *record, const char *real, json_t *entry)
+{
+    static const char *const private_members[] = {"link", "module", "reader", "inherited"};
+    json_t *described = json_build("{so}", "path", json_build_name(real));
 
     if (json_object_get(entry, "own") || is_own_path(record, real))
-        return json_build("{so}", "path", json_build_name(real));
-    if (json_object_get(entry, "module") && !fingerprint_exists(entry) && !is_exempt)
-        take_module_fingerprint(record, real, entry);
-    described = json_copy(entry);
-    if (is_exempt)
+        return described;
+    (void)json_object_update_missing(described, entry);
+    for (size_t i = 0; i < sizeof private_members / sizeof *private_members; i++)
+        (void)json_object_del(described, private_members[i]);
+    if (json_object_get(entry, "link")) {
+        (void)json_object_set(described, "path", json_object_get(entry, "link"));
+        (void)json_object_set_new(described, "real", json_build_name(real));
+    }
+    if (!json_object_get(entry, "inherited") && read_names_differ_by_design(&record->names, real))
         (void)json_object_set_new(described, "exempt", json_true());
-    (void)json_object_del(described, "module");
-    (void)json_object_del(described, "reader");
-    (void)json_object_del(described, "inherited");
     return described;
 }
 
@@ -305,11 +320,9 @@ json_t *read_record_describe(struct read_record *record)
     void *next;
 
     read_names_resolve_caches(&record->names);
+    read_record_hash_modules(record);
     json_object_foreach_safe(record->files, next, real, entry)
-    {
-        if (json_object_get(entry, "real"))
-            follow_changed_link(record, real, entry);
-    }
+        follow_file_link(record, real, entry);
     json_object_foreach(record->files, real, entry)
     {
         (void)json_array_append_new(list, describe_read_file(record, real, entry));

@@ -21,6 +21,7 @@ struct read_record {
     int64_t since;        /* seconds since 1970 */
     bool has_plain_paths; /* the kernel shows them without a prefix, as it does unless there is a
                              chroot(2) */
+    bool has_new_modules; /* for read_record_hash_modules() */
     bool is_full;         /* so it lacks files */
 };
 
@@ -30,6 +31,9 @@ void read_record_done(struct read_record *record);
 
 /* Adds a file that a process has closed. `fd` is open for reading. */
 void read_record_add(struct read_record *record, int fd, pid_t pid, bool was_written);
+
+/* Takes the fingerprints of Python modules, which are left out while the workload imports them. */
+void read_record_hash_modules(struct read_record *record);
 
 /* Adds the list of the snapshot of a restored workload, except the files that it has read again. */
 void read_record_inherit(struct read_record *record, const json_t *list);

@@ -12,7 +12,6 @@
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -28,14 +27,16 @@
 /* A pause after each batch of events saves the workload the cost of waking this process. */
 enum { PAUSE_MSEC = 10, ATTACH_TIMEOUT_MSEC = 5000, ANSWER_TIMEOUT_MSEC = 50000 };
 
+enum { STOP_TIMEOUT_MSEC = 1000 };
+enum { QUIET_MSEC = 5000 };   /* without events: the workload has imported its modules */
 enum { EVENTS_OF_READ = 64 }; /* each has a descriptor */
 
 struct recorder {
     struct read_record record;
     struct mount_table mounts;
-    int root, process; /* of the workload: its "/"; a pidfd */
-    ino_t namespace;   /* of its mounts */
-    int events;        /* fanotify(7); -1 once the record is incomplete */
+    int root;        /* "/" of the workload */
+    ino_t namespace; /* of its mounts */
+    int events;      /* fanotify(7); -1 once the record is incomplete */
     int listener, session;
     int earlier; /* from recorder_attach(), in memory, until a checkpoint needs it; or -1 */
 };
@@ -120,16 +121,18 @@ static void answer_checkpoint(struct recorder *recorder)
     ipc_document_send(recorder->session, list);
 }
 
-static void record_until_end(struct recorder *recorder)
+static void record_until_end(struct recorder *recorder, int socket)
 {
     for (bool pauses = false;;) {
-        struct pollfd waits[] = {{.fd = recorder->process, .events = POLLIN},
+        struct pollfd waits[] = {{.fd = socket, .events = POLLIN},
                                  {.fd = pauses ? -1 : recorder->events, .events = POLLIN},
                                  {.fd = recorder->session, .events = POLLIN},
                                  {.fd = recorder->listener, .events = POLLIN}};
+        const int quiet = recorder->record.has_new_modules ? QUIET_MSEC : -1;
+        const int ready = poll(waits, sizeof waits / sizeof *waits, pauses ? PAUSE_MSEC : quiet);
 
-        if (poll(waits, sizeof waits / sizeof *waits, pauses ? PAUSE_MSEC : -1) < 0)
-            continue;
+        if (ready == 0 && !pauses)
+            read_record_hash_modules(&recorder->record);
         if (waits[0].revents)
             return;
         pauses = waits[1].revents != 0;
@@ -158,15 +161,14 @@ static int copy_into_memory(int fd)
 static int find_watched_workload(struct recorder *recorder, int socket)
 {
     CLEANUP(close_fd) int directory = -1, earlier = -1;
-    int fds[3];
+    int fds[2];
     struct stat st;
     char byte;
 
-    if (ipc_receive(socket, &byte, sizeof byte, fds, 3, IPC_WAIT_FOREVER) <= 0)
+    if (ipc_receive(socket, &byte, sizeof byte, fds, 2, IPC_WAIT_FOREVER) <= 0)
         return -EPIPE;
     directory = fds[0];
-    recorder->process = fds[1];
-    earlier = fds[2];
+    earlier = fds[1];
     if (earlier >= 0 && (recorder->earlier = copy_into_memory(earlier)) < 0)
         return -EIO;
     recorder->root = openat(directory, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -192,8 +194,8 @@ static int run_recorder(int socket, void *context)
         return 1;
     recorder.record = read_record_new(recorder.root, &recorder.mounts);
     read_marks_add(recorder.events, recorder.root, &recorder.mounts, plan->watches, plan->context);
-    close_fd(&socket);
-    record_until_end(&recorder);
+    if (ipc_send(socket, "", 1, NULL, 0) == 0)
+        record_until_end(&recorder, socket);
     return 0;
 }
 
@@ -218,13 +220,18 @@ struct leaf recorder_start_for_workload(const char *state, const char *name)
 
 void recorder_attach(int socket, pid_t pid, int earlier)
 {
-    CLEANUP(close_fd) int directory = -1, process = (int)syscall(SYS_pidfd_open, pid, 0);
+    CLEANUP(close_fd) int directory = -1;
+    char byte;
 
-    /* It answers by closing its socket. */
-    if (process >= 0 && process_open(pid, &directory, NULL) == 0 &&
-        ipc_send(socket, "", 1, (const int[]){directory, process, earlier}, earlier < 0 ? 2 : 3) ==
-            0)
-        (void)fd_wait(socket, POLLIN, ATTACH_TIMEOUT_MSEC);
+    if (process_open(pid, &directory, NULL) == 0 &&
+        ipc_send(socket, "", 1, (const int[]){directory, earlier}, earlier < 0 ? 1 : 2) == 0)
+        (void)ipc_receive(socket, &byte, sizeof byte, NULL, 0, ATTACH_TIMEOUT_MSEC);
+}
+
+void recorder_stop(int socket)
+{
+    if (shutdown(socket, SHUT_WR) == 0)
+        (void)fd_wait(socket, POLLRDHUP, STOP_TIMEOUT_MSEC);
 }
 
 int recorder_ask(int socket_file, json_t **ret_list, int *ret_session)

@@ -23,17 +23,20 @@ struct recorder_plan {
     const void *context;
 };
 
-/* Starts a recorder, which ends if its socket is closed before recorder_attach(). Without one, the
- * leaf stays LEAF_INIT, and the checkpoint reports that it has no record. */
+/* Starts a recorder, which ends when the other end of its socket is closed. Without one, the leaf
+ * stays LEAF_INIT, and the checkpoint reports that it has no record. */
 struct leaf recorder_start(const struct recorder_plan *plan);
 
 /* The same for a workload of this machine. That recorder outlives the caller. */
 struct leaf recorder_start_for_workload(const char *state, const char *name);
 
-/* Lets it watch the mount namespace of a process until that ends, and waits until it does. It may
+/* Lets it watch the mount namespace of a process, and waits until it does. It may
  * be called from another pid namespace, with a pid of that. `earlier`: for a restored workload, the
  * open READ_FILES_NAME of its snapshot; else -1. */
 void recorder_attach(int socket, pid_t pid, int earlier);
+
+/* Ends it, and waits a moment for that, so that it keeps no file system busy. Accepts -1. */
+void recorder_stop(int socket);
 
 /* Sets what read_record_describe() returns, with all files that were closed before the call.
  * `socket_file` is the recorder's socket, opened with O_PATH. As long as `*ret_session` is open,

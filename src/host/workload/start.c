@@ -428,6 +428,7 @@ static int start_and_record(struct command *command, int directory, int lock,
         .directory = directory,
         .lock = lock,
         .tmpdir = find_tmpdir(request),
+        .recorder = &command->recorder,
         .begin = begin_command,
         .context = command,
     };

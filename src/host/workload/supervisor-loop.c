@@ -18,6 +18,7 @@
 #include "base/basic/file.h"
 #include "base/basic/ipc.h"
 #include "base/basic/text.h"
+#include "host/reads/recorder.h"
 #include "host/workload/path-claims.h"
 #include "host/workload/private-view.h"
 #include "host/workload/supervisor-message.h"
@@ -112,6 +113,7 @@ _Noreturn static void record_exit_status(struct supervisor_loop *loop, int wait_
     relay_remaining_output(loop, &loop->master);
     relay_remaining_output(loop, &loop->pipe);
     save_private_files(loop);
+    recorder_stop(loop->recorder);
     (void)file_write_atomic(loop->directory, "exit.json", text, strlen(text));
     /* The next copy may be restored as soon as the lock of the name is free. */
     path_claims_release(loop->claims);

@@ -96,9 +96,10 @@ static int prepare_stdio(const struct supervisor_plan *plan, struct supervisor_s
  * inherited pipe would otherwise never see its end. */
 static void close_other_fds(const struct supervisor_loop *loop)
 {
-    const int own[] = {
-        loop->socket, loop->directory,     loop->lock,         loop->master,         loop->pipe,
-        loop->log,    loop->helper_socket, loop->files.events, loop->files.listener, loop->claims};
+    const int own[] = {loop->socket,        loop->directory,    loop->lock,
+                       loop->master,        loop->pipe,         loop->log,
+                       loop->helper_socket, loop->files.events, loop->files.listener,
+                       loop->claims,        loop->recorder};
     const size_t count = sizeof own / sizeof own[0];
     int kept[sizeof own / sizeof own[0] + PRIVATE_VIEW_DESCRIPTORS_MAXIMUM];
 
@@ -151,6 +152,7 @@ _Noreturn static void supervisor_main(const struct supervisor_plan *plan, int so
                                    .root = -1,
                                    .files = OWN_FILES_WATCH_INIT,
                                    .claims = open_plan_claims(plan),
+                                   .recorder = plan->recorder ? *plan->recorder : -1,
                                    .view = plan->view,
                                    .host_mode = plan->mode == WORKLOAD_HOST_PIDS};
     struct error error = ERROR_INIT;

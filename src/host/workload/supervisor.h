@@ -69,7 +69,9 @@ struct supervisor_plan {
      * (own-files.h), and one more directory to watch for new ones. Both may be NULL. */
     const json_t *own_files;
     const char *tmpdir;
-    const int *claims;         /* on these paths (path-claims.h); NULL: none yet */
+    const int *claims; /* on these paths (path-claims.h); NULL: none yet */
+    const int
+        *recorder; /* its socket (host/reads/recorder.h), which the supervisor keeps; or NULL */
     struct private_view *view; /* its mount namespace (private-view.h); NULL: a new one */
     supervisor_begin_function *begin;
     void *context;

@@ -314,6 +314,7 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
         .own_files = restore->own.listed,
         .tmpdir = restore->own.tmpdir,
         .claims = restore->own.claims >= 0 ? &restore->own.claims : NULL,
+        .recorder = &restore->recorder.socket,
         .view = restore->own.view,
         .begin = start_criu_in_supervisor,
         .context = restore,

@@ -36,7 +36,7 @@ static const struct option_definition restore_options[] = {
      .example = "snapshotctl restore web --container web-2 --any-image"},
     {.name = "any-files",
      .type = VALUE_FLAG,
-     .help = "Restore even if open files or the model have changed",
+     .help = "Restore even if the model, or files that were open or read, have changed",
      .more =
          "A note names them. The processes may then overwrite newer data. The restore still fails "
          "if a program or "
