@@ -148,7 +148,7 @@ class Program:
             except OSError:
                 continue
             if mark in environment and alive(int(entry)) and name not in (
-                    "stasis-superv", "stasis-root", "root", "sh"):
+                    "stasis-superv", "stasis-recorder", "stasis-root", "root", "sh"):
                 found[int(entry)] = name
         return found
 

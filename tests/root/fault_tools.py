@@ -274,7 +274,10 @@ class Setup:
         known = set()
         for source in sources:
             known.update(source.processes())
-        return self.marked() - known
+        # The recorder of a workload is a fork of the same command as its supervisor.
+        commands = [arguments_of(source.supervisor) for source in sources if source.supervisor]
+        return {pid for pid in self.marked() - known
+                if name_of(pid) != "stasis-recorder" or arguments_of(pid) not in commands}
 
     def expect_quiet(self, sources=()):
         """Nobody is at work any more, soon."""
