@@ -15,7 +15,7 @@ suites += {
   'engines/hooks-container': {},
   'engines/models': {'long': true},
   'engines/profiles': {'long': true},
-  'engines/reads': {'long': true},
+  'engines/reads': {'long': true, 'also': 'sanitized'},
   'engines/real-engines': {'only_long': true, 'slow': true},
   'engines/tutorial': {},
 }
