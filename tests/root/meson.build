@@ -35,7 +35,7 @@ suites += {
   'root/prefetch': {},
   'root/preflight': {'also': 'sanitized'},
   'root/random-memory': {},
-  'root/randomness': {},
+  'root/randomness': {'long': true},
   'root/rehearsal': {'also': 'core'},
   'root/released': {},
   'root/releases': {},

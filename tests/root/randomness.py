@@ -72,16 +72,19 @@ def test_copies_draw_their_own_numbers(case):
     equal(repeated(draw_in_all(case, source)), [])
 
 
+@pytest.mark.long
 def test_generators_in_large_and_forked_memory(case):
     equal(repeated(draw_in_all(case, start(case, "large"))), [])
 
 
+@pytest.mark.long
 def test_generators_in_a_mapped_file(case):
     source = start(case, "in_file", copy_of_libcrypto(case, "bundled.so"))
     draw(source)
     equal(repeated(draw_in_all(case, source)), [])
 
 
+@pytest.mark.long
 def test_a_copy_is_saved_again(case):
     draw(start(case, "usual"))
     save(case, "w")

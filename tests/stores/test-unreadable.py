@@ -40,7 +40,7 @@ def expect_named(machine, folder, store, digest):
 
 @needs_root
 @pytest.mark.parametrize("kind, loss", [*itertools.product(["folder", "minio"], LOSSES), ("registry", "damaged")])
-@pytest.mark.long(but=["folder-damaged", "folder-missing"])
+@pytest.mark.long(but=["folder-damaged"])
 def test_errors_name_the_object(machine, folder, request, kind, loss):
     store = stores.FolderStore(folder / "store") if kind == "folder" else request.getfixturevalue(kind).store()
     machine.use(store)
@@ -84,7 +84,7 @@ def refuse(store, fault, names, method="GET"):
 @pytest.mark.parametrize("fault, code", [("archived", "store-refused"), ("denied", "store-denied")],
                          ids=["archived", "denied"])
 @pytest.mark.parametrize("what", ["pack", "table", "manifest", "tag"])
-@pytest.mark.long(but=["pack-archived", "manifest-denied", "tag-archived"])
+@pytest.mark.long(but=["pack-archived", "tag-archived"])
 def test_other_snapshots_go_on_and_nothing_is_lost(machine, make, folder, bucket, what, fault, code):
     for name, file in (("a", "x"), ("a", "y"), ("b", "z"), ("gone", "g")):
         make(bucket, name, f"{file}=3000000")
@@ -116,6 +116,7 @@ def test_other_snapshots_go_on_and_nothing_is_lost(machine, make, folder, bucket
         machine.call("verify", reference)
 
 
+@pytest.mark.long
 def test_retention_applies_to_a_version_with_an_archived_pack(machine, make, bucket):
     for file in "xy":
         make(bucket, "a", f"{file}=100000")
@@ -124,6 +125,7 @@ def test_retention_applies_to_a_version_with_an_archived_pack(machine, make, buc
     equal((machine.snapshots(), set(bucket.objects())), ({"a@2": "complete"}, set(layers_of(bucket, "a.v2"))))
 
 
+@pytest.mark.long
 def test_gc_deletes_what_it_may_and_fails_for_the_rest(machine, make, bucket):
     make(bucket, "a", "x=20000000")
     pack = bucket.largest_object()
@@ -134,6 +136,7 @@ def test_gc_deletes_what_it_may_and_fails_for_the_rest(machine, make, bucket):
     contains(str([item.get("problem") for item in json.loads(done.stdout)["items"]]), pack, "[store-denied]")
 
 
+@pytest.mark.long
 def test_an_archived_pack_that_no_snapshot_has_is_replaced(machine, make, bucket):
     make(bucket, "a", "x=3000000")
     (pack,) = bucket.packs("a.v1")
@@ -178,6 +181,7 @@ def test_a_workload_is_saved_again_beside_archived_blobs(machine, azurite, folde
     machine.expect_restored()
 
 
+@pytest.mark.long
 def test_blobs_with_snapshots_and_folders_do_no_harm(machine, make, azurite, folder):
     def back_up(kind, name):
         change_blob(store, store.path(kind, name), "&comp=snapshot", {})
