@@ -144,9 +144,7 @@ static void take_sequences(Criu__Core *core, struct deferred_state *record)
 static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry *process,
                       struct deferred_state *record, struct error *error)
 {
-    CLEANUP(free_ptr) char *name = text_format("core-%d.img", (int)record->thread);
     CLEANUP(image_free_core) Criu__Core *core = NULL;
-    CLEANUP(free_ptr) uint8_t *data = NULL;
     int r = image_read_core(deferral->directory, (uint32_t)record->thread, &core, error);
     bool changed;
 
@@ -159,11 +157,7 @@ static int defer_core(const struct deferral *deferral, const Criu__ProcessEntry 
         take_sequences(core, record);
     else if (!changed)
         return 0;
-    data = allocate(criu__core__get_packed_size(core));
-    r = image_write(deferral->directory, name, MAGIC_CORE, data, criu__core__pack(core, data));
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
-               : 0;
+    return image_write_core(deferral->directory, (uint32_t)record->thread, core, error);
 }
 
 static int defer_process(struct deferral *deferral, const Criu__ProcessEntry *process,

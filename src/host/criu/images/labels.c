@@ -32,20 +32,6 @@ static bool replace_label(char **text, const char *wanted)
     return true;
 }
 
-static int write_core(int directory, uint32_t thread, const Criu__Core *core, struct error *error)
-{
-    CLEANUP(free_ptr) char *name = text_format("core-%u.img", thread);
-    size_t length = criu__core__get_packed_size(core);
-    CLEANUP(free_ptr) uint8_t *data = allocate(length);
-    int r;
-
-    (void)criu__core__pack(core, data);
-    r = image_write(directory, name, MAGIC_CORE, data, length);
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
-               : 0;
-}
-
 static int edit_process_labels(int directory, const Criu__ProcessEntry *process, label_editor *edit,
                                void *context, struct error *error)
 {
@@ -61,7 +47,7 @@ static int edit_process_labels(int directory, const Criu__ProcessEntry *process,
             return error_set(error, "criu-images", EBADMSG, "core-%u.img: no credentials", thread);
         r = edit(core->thread->credentials, process->pid, thread, context, error);
         if (r > 0)
-            r = write_core(directory, thread, core, error);
+            r = image_write_core(directory, thread, core, error);
         if (r < 0)
             return r;
     }

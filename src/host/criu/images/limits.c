@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/images/limits.h"
 
-#include <errno.h>
-
 #include "base/basic/cleanup.h"
 #include "host/criu/images/message.h"
 
@@ -31,9 +29,7 @@ static bool lower_saved_limit(Criu__Limit *limit, rlim_t most, struct lowered_li
 static int lower_process_limits(void *context, uint32_t process, struct error *error)
 {
     const struct lowering *lowering = context;
-    CLEANUP(free_ptr) char *name = text_format("core-%u.img", process);
     CLEANUP(image_free_core) Criu__Core *core = NULL;
-    CLEANUP(free_ptr) uint8_t *data = NULL;
     const Criu__TaskLimits *saved;
     bool changed = false;
     int r = image_read_core(lowering->directory, process, &core, error);
@@ -43,13 +39,7 @@ static int lower_process_limits(void *context, uint32_t process, struct error *e
     saved = core->task ? core->task->limits : NULL;
     for (size_t i = 0; saved && i < saved->n_limits && i < RLIM_NLIMITS; i++)
         changed |= lower_saved_limit(saved->limits[i], lowering->most[i], &lowering->lowered[i]);
-    if (!changed)
-        return 0;
-    data = allocate(criu__core__get_packed_size(core));
-    r = image_write(lowering->directory, name, MAGIC_CORE, data, criu__core__pack(core, data));
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
-               : 0;
+    return changed ? image_write_core(lowering->directory, process, core, error) : 0;
 }
 
 int criu_images_lower_limits(int directory, const rlim_t most[RLIM_NLIMITS],

@@ -358,3 +358,14 @@ int image_write(int directory, const char *name, enum image_magic magic, const v
 
     return r < 0 ? r : file_write_all(fd, message, length);
 }
+
+int image_write_core(int directory, uint32_t thread, const Criu__Core *core, struct error *error)
+{
+    CLEANUP(free_ptr) char *name = text_format("core-%u.img", thread);
+    CLEANUP(free_ptr) uint8_t *data = allocate(criu__core__get_packed_size(core));
+    int r = image_write(directory, name, MAGIC_CORE, data, criu__core__pack(core, data));
+
+    return r < 0
+               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
+               : 0;
+}

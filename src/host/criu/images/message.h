@@ -117,6 +117,9 @@ int image_for_each_process(int directory,
 int image_read_core(int directory, uint32_t thread, Criu__Core **ret_core, struct error *error);
 void image_free_core(Criu__Core **core);
 
+/* Creates or replaces that image. "disk-full", "system". */
+int image_write_core(int directory, uint32_t thread, const Criu__Core *core, struct error *error);
+
 /* Reads ids-N.img: the namespaces and tables of a process, by numbers that are equal where
  * processes share them. -ENOENT: the process had ended. The caller frees it with image_free_ids().
  * "criu-images". */

@@ -293,11 +293,8 @@ static int write_ended_ids(struct session_tree *tree, const struct member *made,
 static int write_ended_core(const struct session_tree *tree, const struct member *made,
                             struct error *error)
 {
-    CLEANUP(free_ptr) char *name = text_format("core-%u.img", made->entry->pid);
-    CLEANUP(free_ptr) uint8_t *data = NULL;
     Criu__TaskCore task = CRIU__TASK_CORE__INIT;
     Criu__Core core = CRIU__CORE__INIT;
-    int r;
 
 #if defined(__aarch64__)
     core.machine = 3;
@@ -310,11 +307,7 @@ static int write_ended_core(const struct session_tree *tree, const struct member
         true;
     task.state = STATE_DEAD;
     task.name = (char *)(uintptr_t) "session";
-    data = allocate(criu__core__get_packed_size(&core));
-    r = image_write(tree->directory, name, MAGIC_CORE, data, criu__core__pack(&core, data));
-    return r < 0
-               ? error_set(error, r == -ENOSPC ? "disk-full" : "system", r, "Can't write %s", name)
-               : 0;
+    return image_write_core(tree->directory, made->entry->pid, &core, error);
 }
 
 static int write_ended_process(struct session_tree *tree, const struct member *made,
