@@ -11,12 +11,12 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/thread-id.h"
 
 #ifndef SIOCUNIXFILE
 #define SIOCUNIXFILE (SIOCPROTOPRIVATE + 0) /* include/uapi/linux/un.h */
@@ -43,11 +43,12 @@ void socket_file_done(struct socket_file *file)
  */
 static int open_socket_file(pid_t pid, int fd)
 {
-    CLEANUP(close_fd) int process = (int)syscall(SYS_pidfd_open, pid, 0);
-    CLEANUP(close_fd)
-    int socket = process < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, process, fd, 0);
-    int file = socket < 0 ? -1 : ioctl(socket, SIOCUNIXFILE);
+    CLEANUP(close_fd) int socket = process_copy_descriptor(pid, fd);
+    int file;
 
+    if (socket < 0)
+        return socket;
+    file = ioctl(socket, SIOCUNIXFILE);
     if (file < 0)
         return -errno;
     (void)fcntl(file, F_SETFD, FD_CLOEXEC);

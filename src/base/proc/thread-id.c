@@ -95,6 +95,17 @@ int pidfd_of(pid_t pid)
     return fd < 0 ? -errno : fd;
 }
 
+int process_copy_descriptor(pid_t pid, int fd)
+{
+    CLEANUP(close_fd) int process = pidfd_of(pid);
+    int copy;
+
+    if (process < 0)
+        return process;
+    copy = (int)syscall(SYS_pidfd_getfd, process, fd, 0);
+    return copy < 0 ? -errno : copy;
+}
+
 int pidfd_ended(int pidfd)
 {
     struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};

@@ -30,5 +30,8 @@ int thread_id_to_outer(pid_t pid, pid_t tid, pid_t *ret_tid);
 /* Opens a pidfd. Returns it or a negative errno. */
 int pidfd_of(pid_t pid);
 
+/* Returns a duplicate of a descriptor of a process (pidfd_getfd(2)), or a negative errno. */
+int process_copy_descriptor(pid_t pid, int fd);
+
 /* Returns 1 if the process has ended (it may be a zombie), else 0. */
 int pidfd_ended(int pidfd);

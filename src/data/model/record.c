@@ -37,7 +37,6 @@ struct model_pair {
 static int describe_listed_file(json_t *entry, const struct listed_file *file,
                                 enum model_file_origin origin, struct fingerprint_budget *budget)
 {
-
     if (file->form)
         (void)json_object_set_new(entry, "form", json_build_name(file->form));
     if (file->decisive)

@@ -7,6 +7,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/basic/json-member.h"
 #include "base/basic/secret.h"
 #include "base/basic/text.h"
 #include "base/http/printable.h"
@@ -114,12 +115,10 @@ static int report_denial(const struct action_run *run, struct error *error)
 
 static bool answer_means_missing(const json_t *action, const struct hook_answer *answer)
 {
-    const json_t *texts = json_object_get(action, "missingTexts");
     const int status = answer->status;
 
-    for (size_t i = 0; answer->body && i < json_array_size(texts); i++)
-        if (strstr(answer->body, json_string_value(json_array_get(texts, i))))
-            return true;
+    if (answer->body && json_member_occurs_in(action, "missingTexts", answer->body))
+        return true;
     return action_lists_status(action, "missing", status) ||
            (action_is(action, "http") && (status == 404 || status == 405 || status == 501));
 }

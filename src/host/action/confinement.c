@@ -7,6 +7,7 @@
 #include <linux/keyctl.h>
 #include <linux/seccomp.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -19,10 +20,11 @@
 #include "base/proc/credentials.h"
 #include "base/proc/parse.h"
 #include "base/proc/process.h"
+#include "base/proc/resource-limits.h"
 #include "base/proc/security-module.h"
 #include "host/action/enter.h"
 
-enum { SETTINGS_MAXIMUM = 1 << 20, LIMIT_NAME_COLUMNS = 25 };
+enum { SETTINGS_MAXIMUM = 1 << 20 };
 
 void confinement_done(struct confinement *confinement)
 {
@@ -97,34 +99,19 @@ int confinement_read(const struct hook_attempt *attempt, struct confinement *ret
     return r;
 }
 
-/* Never more than `most`, which also stands for "unlimited". */
-static rlim_t parse_resource_limit(char **line, rlim_t most)
-{
-    const char *field = parse_field(line);
-    uint64_t value;
-
-    return field && parse_number(field, 10, &value) == 0 && value < most ? value : most;
-}
-
-/* prlimit(2) would need CAP_SYS_RESOURCE. The file has a heading, and then a line for each resource
- * in the order of their numbers. */
+/* No limit exceeds our own hard one. */
 static int copy_resource_limits(int process)
 {
-    CLEANUP(free_ptr) char *text = NULL;
-    int r = file_read(process, "limits", SETTINGS_MAXIMUM, &text, NULL);
-    char *rest = text, *line;
+    struct rlimit wanted[RLIM_NLIMITS], limit;
+    const int count = resource_limits_read(process, wanted);
 
-    if (r < 0)
-        return r;
-    (void)parse_line(&rest);
-    for (unsigned resource = 0; resource < RLIM_NLIMITS && (line = parse_line(&rest)); resource++) {
-        struct rlimit limit;
-
-        if (strlen(line) < LIMIT_NAME_COLUMNS || getrlimit(resource, &limit) < 0)
+    if (count < 0)
+        return count;
+    for (unsigned resource = 0; resource < (unsigned)count; resource++) {
+        if (getrlimit(resource, &limit) < 0)
             return -EINVAL;
-        line += LIMIT_NAME_COLUMNS;
-        limit.rlim_cur = parse_resource_limit(&line, limit.rlim_max);
-        limit.rlim_max = parse_resource_limit(&line, limit.rlim_max);
+        limit.rlim_cur = MIN(wanted[resource].rlim_cur, limit.rlim_max);
+        limit.rlim_max = MIN(wanted[resource].rlim_max, limit.rlim_max);
         if (setrlimit(resource, &limit) < 0)
             return -errno;
     }

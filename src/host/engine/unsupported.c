@@ -7,20 +7,10 @@
 #include "host/engine/command-line.h"
 #include "host/engine/profile.h"
 
-static bool contains_any(const char *text, const json_t *parts)
-{
-    for (size_t i = 0; i < json_array_size(parts); i++)
-        if (strstr(text, json_string_value(json_array_get(parts, i))))
-            return true;
-    return false;
-}
-
 static bool rule_covers_text(const json_t *rule, const char *text)
 {
-    const json_t *only = json_object_get(rule, "only");
-
-    return (!only || contains_any(text, only)) &&
-           !contains_any(text, json_object_get(rule, "except"));
+    return (!json_object_get(rule, "only") || json_member_occurs_in(rule, "only", text)) &&
+           !json_member_occurs_in(rule, "except", text);
 }
 
 static bool exceeds_limit(const json_t *rule, const struct hook_target *target,

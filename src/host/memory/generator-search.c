@@ -57,8 +57,8 @@ struct generator_search {
     const struct memory_selection *selection;
     struct sightings *sightings;
     struct helper *helper;
-    struct criu_memory_area
-        *areas; /* of the process that is being read; a restore writes only there */
+    /* Those of the process that is being read. A restore writes only there. */
+    struct criu_memory_area *areas;
     size_t area_count;
     json_t *list; /* for the manifest; has an element for each process */
     struct python_state *states;

@@ -163,7 +163,7 @@ enum generator_kind generator_read(const struct memory_view *view, uint64_t addr
         kind = read_openssl(view, limits, generator);
     if (kind == GENERATOR_NONE)
         kind = read_openssl(view, limits - sizeof(uint64_t), generator);
-    return generator->kind = kind;
+    return kind;
 }
 
 /* This sees all memory, so it is quick, also for zeros and for arrays of numbers. */

@@ -34,7 +34,6 @@ enum generator_kind {
 };
 
 struct generator {
-    enum generator_kind kind;
     uint64_t address;
     /* Only of Python's: */
     uint32_t used; /* how many words of the state it has handed out */
@@ -43,7 +42,7 @@ struct generator {
 };
 
 /* Returns the first address from `from` on, in the piece of the view, where generator_read() finds
- * something. 0: there is none. Takes about as long as a checksum of the piece. */
+ * something, or else 0. Takes about as long as a checksum of the piece. */
 uint64_t generator_find(const struct memory_view *view, uint64_t from);
 
 /* Returns the kind of the generator at such an address, and fills `generator` if there is one. */

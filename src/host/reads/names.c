@@ -3,13 +3,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <limits.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
+#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "data/copy/digest.h"
 #include "data/model/lookup.h"
@@ -61,14 +61,6 @@ static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", "
 /* Poetry and uv keep whole environments in a cache, and engines keep models there. */
 static const char *const installed_files[] = {
     "*/site-packages/*", "*/dist-packages/*", "*/models--*/*", "*.safetensors", "*.gguf", NULL};
-
-static bool matches_any_pattern(const char *const *patterns, const char *path)
-{
-    for (; *patterns; patterns++)
-        if (fnmatch(*patterns, path, 0) == 0)
-            return true;
-    return false;
-}
 
 struct read_names read_names_new(int root)
 {
@@ -257,12 +249,12 @@ bool read_names_differ_by_design(const struct read_names *names, const char *rea
 {
     const char *rest = NULL;
 
-    if (matches_any_pattern(volatile_files, real))
+    if (pattern_matches_any(real, volatile_files))
         return true;
-    if (matches_any_pattern(installed_files, real) ||
+    if (pattern_matches_any(real, installed_files) ||
         (json_object_get(names->named, real) && !json_object_get(names->caches, real)))
         return false;
-    return matches_any_pattern(cache_files, real) ||
-           (matches_any_pattern(cache_files_but_python, real) && !text_ends_with(real, ".py")) ||
+    return pattern_matches_any(real, cache_files) ||
+           (pattern_matches_any(real, cache_files_but_python) && !text_ends_with(real, ".py")) ||
            find_nearest_folder(names->caches, real, &rest);
 }

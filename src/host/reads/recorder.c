@@ -86,7 +86,7 @@ static bool handle_read_events(struct recorder *recorder,
 }
 
 /* Handles the events that have occurred until now. After a loss, the workload's own files can't be
- * told from others, so the record is given up. */
+ * distinguished from others, so the record is given up. */
 static void update_record(struct recorder *recorder)
 {
     struct fanotify_event_metadata events[EVENTS_OF_READ];

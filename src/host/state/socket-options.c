@@ -18,6 +18,7 @@
 #include "base/basic/error-packet.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
+#include "base/proc/thread-id.h"
 #include "data/copy/helper.h"
 #include "host/state/enter.h"
 #include "host/state/kinds.h"
@@ -468,12 +469,10 @@ static int set_socket(const struct option_job *job, const json_t *entry, struct 
 {
     pid_t pid = (pid_t)json_integer_value(json_object_get(entry, "pid"));
     int fd = (int)json_integer_value(json_object_get(entry, "fd")), r;
-    CLEANUP(close_fd) int process = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
-    CLEANUP(close_fd)
-    int copy = process < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, process, fd, 0);
+    CLEANUP(close_fd) int copy = process_copy_descriptor(pid, fd);
 
     if (copy < 0)
-        return error_set(error, "snapshot-manifest", errno, "No descriptor %d in process %d", fd,
+        return error_set(error, "snapshot-manifest", copy, "No descriptor %d in process %d", fd,
                          (int)pid);
     if (read_number(copy, SO_TYPE) <
         0) /* a connection to another machine may have become something else */

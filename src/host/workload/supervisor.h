@@ -70,8 +70,8 @@ struct supervisor_plan {
     const json_t *own_files;
     const char *tmpdir;
     const int *claims; /* on these paths (path-claims.h); NULL: none yet */
-    const int
-        *recorder; /* its socket (host/reads/recorder.h), which the supervisor keeps; or NULL */
+    /* The socket of its recorder (host/reads/recorder.h), which the supervisor keeps; or NULL. */
+    const int *recorder;
     struct private_view *view; /* its mount namespace (private-view.h); NULL: a new one */
     supervisor_begin_function *begin;
     void *context;

@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
-#include "kube/pods/template-parts.h"
 
 bool variable_is_own(const char *name)
 {
@@ -23,7 +23,7 @@ bool variable_is_own(const char *name)
         "CRIU_LAZY_PAGES", "CRIU_LOG_LEVEL", "CRIU_SKIP_IN_FLIGHT", "CRIU_TIMEOUT", "CRIU_WORK_DIR",
         NULL};
 
-    return template_name_matches(name, own);
+    return pattern_matches_any(name, own);
 }
 
 bool variable_shapes_snapshot(const char *name)

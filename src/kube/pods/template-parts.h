@@ -17,6 +17,3 @@ json_t *template_digest_json(const char *salt, const json_t *value);
 /* Returns the member "volumes" as a new object. `container`: from the spec of the pod. */
 json_t *template_describe_volumes(const struct template_subject *subject, const json_t *container,
                                   const char *salt);
-
-/* Whether a name matches one of the patterns of fnmatch(3). The list ends with NULL. */
-bool template_name_matches(const char *name, const char *const *patterns);

@@ -12,6 +12,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
 #include "base/basic/name-list.h"
+#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
@@ -241,7 +242,7 @@ static bool is_added_mount(const struct template_subject *subject, const char *p
                                         "/var/run/secrets/kubernetes.io/serviceaccount",
                                         NULL};
 
-    return template_name_matches(path, added) || text_equal(path, subject->control) ||
+    return pattern_matches_any(path, added) || text_equal(path, subject->control) ||
            text_equal(path, subject->store) || text_equal(path, subject->signals);
 }
 

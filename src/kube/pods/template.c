@@ -2,13 +2,13 @@
 /* Records the command and the environment of a container. */
 #include "kube/pods/template.h"
 
-#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
+#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "kube/client/object.h"
@@ -34,13 +34,6 @@ json_t *template_digest_json(const char *salt, const json_t *value)
     CLEANUP(free_ptr) char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS);
 
     return template_digest(salt, text ? text : "", text ? strlen(text) : 0);
-}
-
-bool template_name_matches(const char *name, const char *const *patterns)
-{
-    while (*patterns && fnmatch(*patterns, name, 0) != 0)
-        patterns++;
-    return *patterns != NULL;
 }
 
 /* "": there are fewer arguments. */
@@ -73,7 +66,7 @@ static size_t measure_launcher(const json_t *arguments)
         return 5;
     if (text_equal(program_name(arguments), "cuda-checkpoint"))
         return text_equal(argument_at(arguments, 1), "--launch-job") ? 2 : 0;
-    if (!template_name_matches(program_name(arguments), entrypoints))
+    if (!pattern_matches_any(program_name(arguments), entrypoints))
         return 0;
     if (text_equal(argument_at(arguments, count), "--wait"))
         count += 2;
@@ -182,7 +175,7 @@ static bool is_service_link(const json_t *environment, const char *name)
                                           "_PORT",         "_PORT_[0-9]*",  NULL};
 
     for (const char *end = strchr(name, '_'); end; end = strchr(end + 1, '_')) {
-        if (!template_name_matches(end, endings) ||
+        if (!pattern_matches_any(end, endings) ||
             !has_service(environment, name, (int)(end - name)))
             continue;
         /* The pod may have its own NAME_PORT. */
@@ -218,7 +211,7 @@ static bool may_be_imported(const json_t *container, const char *name)
     json_array_foreach(json_object_get(container, "envFrom"), i, from)
     {
         if (text_starts_with(name, json_member_text(from, "prefix")))
-            return !template_name_matches(name, of_node);
+            return !pattern_matches_any(name, of_node);
     }
     return false;
 }
@@ -233,7 +226,7 @@ static char *without_own_libraries(const char *list)
     for (char *path = strtok_r(copy, ": ", &rest); path; path = strtok_r(NULL, ": ", &rest)) {
         CLEANUP(free_ptr) char *before = others;
 
-        others = template_name_matches(path, own)
+        others = pattern_matches_any(path, own)
                      ? text_copy(before)
                      : text_format("%s%s%s", before, *before ? ":" : "", path);
     }

@@ -3,13 +3,11 @@
  * and that of open files never beyond fs.nr_open. */
 #include "host/criu/images/limits.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/basic/cleanup.h"
-#include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/file-limit.h"
 #include "host/state/resources.h"
 #include "operations/restore/steps.h"
 
@@ -33,24 +31,12 @@ static const char *const limit_names[RLIM_NLIMITS] = {
     [RLIMIT_STACK] = "stack",
 };
 
-static rlim_t read_most_open_files(void)
-{
-    CLEANUP(free_ptr) char *text = NULL;
-    uint64_t most = RLIM_INFINITY;
-
-    if (file_read(AT_FDCWD, "/proc/sys/fs/nr_open", 64, &text, NULL) == 0) {
-        text[strcspn(text, "\n")] = 0;
-        (void)text_to_uint64(text, &most);
-    }
-    return most;
-}
-
 /* CRIU inherits our limits. A trial also covers capabilities that a user namespace or a security
  * module makes useless. */
 static rlim_t find_highest_limit(int number, bool may_raise)
 {
     const __rlimit_resource_t resource = (__rlimit_resource_t)number;
-    const rlim_t most = number == RLIMIT_NOFILE ? read_most_open_files() : RLIM_INFINITY;
+    const rlim_t most = number == RLIMIT_NOFILE ? file_limit_maximum() : RLIM_INFINITY;
     struct rlimit own;
 
     if (getrlimit(resource, &own) < 0 || own.rlim_max >= most)
@@ -90,7 +76,7 @@ static void report_lowered_limits(const struct lowered_limit *lowered, struct re
                        text.data);
 }
 
-int restore_adapt_limits(const struct restore *restore, const rlim_t *target, bool may_raise,
+int restore_adapt_limits(const struct restore *restore, const struct rlimit *target, bool may_raise,
                          struct error *error)
 {
     struct lowered_limit lowered[RLIM_NLIMITS] = {0};
@@ -101,8 +87,8 @@ int restore_adapt_limits(const struct restore *restore, const rlim_t *target, bo
         return 0;
     for (int i = 0; i < RLIM_NLIMITS; i++) {
         most[i] = find_highest_limit(i, may_raise);
-        if (target && target[i] < most[i])
-            most[i] = target[i];
+        if (target && target[i].rlim_max < most[i])
+            most[i] = target[i].rlim_max;
     }
     r = criu_images_lower_limits(restore->images, most, lowered, error);
     if (r == 0)

@@ -286,9 +286,9 @@ int restore_read_tree(const struct restore *restore, struct process_tree *ret_tr
 pid_t restore_saved_pid(const struct restore *restore, const struct process *process);
 
 /* Lowers the resource limits in the images to those that the copy can have, and notes them
- * (limits.c). `target`: the hard limits of the target, or NULL. `may_raise`: CRIU keeps our
+ * (limits.c). `target`: the limits of the target, or NULL. `may_raise`: CRIU keeps our
  * capabilities on the machine. Errors: those of criu_images_lower_limits(). */
-int restore_adapt_limits(const struct restore *restore, const rlim_t *target, bool may_raise,
+int restore_adapt_limits(const struct restore *restore, const struct rlimit *target, bool may_raise,
                          struct error *error);
 
 /* Gives the processes the watches that were taken out of the images (watches.c). Errors:

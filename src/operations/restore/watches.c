@@ -10,12 +10,12 @@
 #include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/thread-id.h"
 #include "base/proc/tree.h"
 #include "host/criu/images/open-descriptors.h"
 #include "host/state/enter.h"
@@ -39,15 +39,14 @@ static int open_instance(const struct watch_additions *additions, uint32_t file)
 
     for (size_t i = 0; open && i < additions->tree.count; i++) {
         const struct process *owner = &additions->tree.processes[i];
-        CLEANUP(close_fd) int process = -1, copy = -1;
+        CLEANUP(close_fd) int copy = -1;
         CLEANUP(free_ptr) char *kind = NULL;
 
         if (restore_saved_pid(additions->restore, owner) != (pid_t)open->process)
             continue;
-        process = (int)syscall(SYS_pidfd_open, owner->pid, 0);
-        copy = process < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, process, open->descriptor, 0);
+        copy = process_copy_descriptor(owner->pid, (int)open->descriptor);
         if (copy < 0)
-            return -errno;
+            return copy;
         /* Images may be forged, and to a device the ioctl would mean something else. */
         kind = fd_path(copy);
         return text_equal(kind, "anon_inode:inotify") ? steal_fd(&copy) : -EBADMSG;

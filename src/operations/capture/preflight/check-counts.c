@@ -13,7 +13,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "base/proc/credentials.h"
-#include "base/proc/parse.h"
+#include "base/proc/file-limit.h"
 #include "operations/capture/preflight/inspection.h"
 
 /* Of CRIU 4.2, found by experiment (tests/root/preflight.py, tests/root/copies.py). */
@@ -30,13 +30,12 @@ static uint64_t criu_descriptor_limit(void)
 {
     CLEANUP(credentials_done) struct credentials own = CREDENTIALS_INIT;
     CLEANUP(close_fd) int self = open("/proc/self", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    CLEANUP(free_ptr) char *text = NULL;
+    const uint64_t most = file_limit_maximum();
     struct rlimit limit;
 
     if (credentials_read_at(self, getpid(), &own, NULL) == 0 &&
-        credentials_have(&own, CAP_SYS_RESOURCE) &&
-        file_read(AT_FDCWD, "/proc/sys/fs/nr_open", 64, &text, NULL) == 0)
-        return parse_leading_number(text);
+        credentials_have(&own, CAP_SYS_RESOURCE) && most != UINT64_MAX)
+        return most;
     return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_max : UINT64_MAX;
 }
 

@@ -89,18 +89,11 @@ static void check_eventfd(struct inspection *inspection, const struct inspected 
 
 /* ---- state that only a copy of the descriptor shows; nothing is read from it ---- */
 
-static int copy_inspected_descriptor(pid_t pid, int fd)
-{
-    CLEANUP(close_fd) int process = pidfd_of(pid);
-
-    return process < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, process, fd, 0);
-}
-
 /* No file lists the watches of F_NOTIFY, but it makes the process the owner of the directory. */
 static void check_directory_watch(struct inspection *inspection, const struct inspected *inspected,
                                   int fd)
 {
-    CLEANUP(close_fd) int copy = copy_inspected_descriptor(inspected->process->pid, fd);
+    CLEANUP(close_fd) int copy = process_copy_descriptor(inspected->process->pid, fd);
     struct f_owner_ex owner = {0};
 
     if (copy >= 0 && fcntl(copy, F_GETOWN_EX, &owner) == 0 && owner.pid != 0)
@@ -209,7 +202,7 @@ static void check_unix(struct inspection *inspection, const struct inspected *in
         check_waiting_clients(inspection, inspected, descriptor->fd, entry);
         return;
     }
-    copy = copy_inspected_descriptor(inspected->process->pid, descriptor->fd);
+    copy = process_copy_descriptor(inspected->process->pid, descriptor->fd);
     if (has_credentials_waiting(copy))
         finding_add(inspection, "unix-credentials", PREFLIGHT_REFUSE, inspected->process, NULL,
                     "descriptor %d is a unix socket in which messages wait together with the ids "

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "base/proc/parse.h"
+#include "base/proc/thread-id.h"
 #include "operations/capture/preflight/inspection.h"
 
 static const struct process *socket_owner_process(const struct inspection *inspection,
@@ -153,13 +153,11 @@ static bool is_accepted_tcp(const struct inspection *inspection,
                             const struct inspected_inode *found)
 {
     pid_t pid = inspection->processes[found->process].process->pid;
-    CLEANUP(close_fd) int process = (int)syscall(SYS_pidfd_open, pid, 0);
-    CLEANUP(close_fd) int copy = -1;
+    CLEANUP(close_fd)
+    int copy = process_copy_descriptor(pid, socket_descriptor(inspection, found)->fd);
     int protocol = 0;
     socklen_t length = sizeof protocol;
 
-    if (process >= 0)
-        copy = (int)syscall(SYS_pidfd_getfd, process, socket_descriptor(inspection, found)->fd, 0);
     return copy >= 0 && getsockopt(copy, SOL_SOCKET, SO_PROTOCOL, &protocol, &length) == 0 &&
            protocol == IPPROTO_TCP;
 }

@@ -15,32 +15,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "base/proc/parse.h"
 #include "base/proc/process.h"
-
-/* The file has a heading, and then a line for each resource in the order of their numbers. */
-int limits_read_hard(int process, rlim_t ret_limits[RLIM_NLIMITS], struct error *error)
-{
-    enum { HARD_COLUMN = 47 };
-    CLEANUP(free_ptr) char *text = NULL;
-    int r = file_read(process, "limits", PROC_TEXT_MAX, &text, NULL);
-    char *rest = text;
-
-    if (r < 0)
-        return error_set(error, "process-gone", r, "Can't read the limits of the target");
-    (void)parse_line(&rest);
-    for (int i = 0; i < RLIM_NLIMITS; i++) {
-        char *line = parse_line(&rest);
-        char *hard = line && strlen(line) > HARD_COLUMN ? line + HARD_COLUMN : NULL;
-        const char *field = hard ? parse_field(&hard) : NULL;
-        uint64_t value;
-
-        if (!field) /* the file of a process that is ending is empty */
-            return error_set(error, "process-gone", ESRCH, "Can't read the limits of the target");
-        ret_limits[i] = parse_number(field, 10, &value) == 0 ? value : RLIM_INFINITY;
-    }
-    return 0;
-}
 
 static int lower_resources(pid_t pid, pid_t like)
 {

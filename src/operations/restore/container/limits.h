@@ -8,15 +8,10 @@
 #pragma once
 
 #include <stdbool.h>
-#include <sys/resource.h>
 #include <sys/types.h>
 
 #include "base/basic/error.h"
 #include "base/proc/tree.h"
-
-/* Reads the hard limits of a process of any user. `process`: its open directory in /proc. Error:
- * "process-gone". */
-int limits_read_hard(int process, rlim_t ret_limits[RLIM_NLIMITS], struct error *error);
 
 /*
  * Lowers the limits of a stopped process to those of the process `like`. `favoured` means that

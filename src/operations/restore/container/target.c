@@ -20,12 +20,12 @@
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
+#include "base/proc/resource-limits.h"
 #include "base/protocol/nsrestore.h"
 #include "base/protocol/vocabulary.h"
 #include "data/bulk/bulk.h"
 #include "host/container/own.h"
 #include "host/criu/images/volumes.h"
-#include "operations/restore/container/limits.h"
 #include "operations/restore/container/target.h"
 
 static bool is_known_to_differ(const char *had, const char *target)
@@ -365,12 +365,13 @@ static int copy_at_stop(struct restore *common, enum criu_stop stop, pid_t pid, 
 
 static int adapt_limits(const struct container_restore *restore, struct error *error)
 {
-    rlim_t most[RLIM_NLIMITS];
-    int r = limits_read_hard(restore->target.process, most, error);
+    struct rlimit limits[RLIM_NLIMITS];
+    const int count = resource_limits_read(restore->target.process, limits);
 
-    return r < 0
-               ? r
-               : restore_adapt_limits(&restore->common, most, !restore->target.own_user_ids, error);
+    if (count < RLIM_NLIMITS)
+        return error_set(error, "process-gone", count < 0 ? count : ESRCH,
+                         "Can't read the limits of the target");
+    return restore_adapt_limits(&restore->common, limits, !restore->target.own_user_ids, error);
 }
 
 static int adapt_images(struct container_restore *restore, struct error *error)
