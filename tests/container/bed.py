@@ -146,6 +146,11 @@ class Bed:
 
         return Podman(self, oci_runtime, **options)
 
+    def docker(self):
+        from dockerd import Docker  # which needs this module
+
+        return Docker(self)
+
     def close(self):
         try:
             self.stack.close()

@@ -10,6 +10,7 @@ suites += {
   'container/bed_selftest': {'only_long': true},
   'container/compare-proto': {},
   'container/cuda': {'long': true, 'also': 'sanitized'},
+  'container/docker': {},
   'container/entrypoint': {'also': 'core'},
   'container/faults': {'long': true, 'slow': true, 'leaks': false,
     'arguments': ['--build', meson.project_build_root()]},
