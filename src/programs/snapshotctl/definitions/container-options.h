@@ -22,8 +22,8 @@
         .example = "snapshotctl " command " --runtime-state /run/user/0/runc"                \
     }
 
-#define CONTAINER_MORE                                                                             \
-    "NAME is the name of the container, its id or the beginning of its id; for a Kubernetes "      \
-    "container also NAMESPACE/POD/CONTAINER. Works with containers of containerd, podman, runc "   \
-    "and crun; Docker and CRI-O have not been tested. Containers of runc, crun and ctr have only " \
-    "ids."
+#define CONTAINER_MORE                                                                        \
+    "NAME is the name of the container, its id or the beginning of its id; for a Kubernetes " \
+    "container also NAMESPACE/POD/CONTAINER. Works with containers of containerd, Docker, "   \
+    "podman, runc and crun; CRI-O has not been tested. Containers of runc, crun and ctr "     \
+    "have only ids."

@@ -9,7 +9,8 @@ static const struct option_definition restore_options[] = {
      .type = VALUE_TEXT,
      .help = "Restore into this running container",
      .more = CONTAINER_MORE " Start it from the image of the snapshot, with the same volumes and "
-                            "`--entrypoint sleep IMAGE infinity`.",
+                            "`--entrypoint sleep IMAGE infinity`. With restore-entrypoint(1) in "
+                            "place of sleep, it passes on signals and ends with the program.",
      .example = "snapshotctl restore web --container web-2"},
     {.name = "container-pid",
      .value = "PID",
