@@ -22,32 +22,6 @@ const char *auto_state_name(enum auto_state state)
     return state_names[state];
 }
 
-bool is_outdated_snapshot(const char *code)
-{
-    static const char *const codes[] = {
-        /* It is missing or damaged. */
-        "snapshot-missing", "store-not-found", "snapshot-damaged", "snapshot-manifest",
-        "snapshot-chunks", "snapshot-extents", "snapshot-version", "rootfs-archive", "criu-images",
-        /* It does not pass the checks of the keys that the agents have now. */
-        "snapshot-unsigned", "snapshot-altered", "snapshot-renamed", "snapshot-encrypted",
-        "snapshot-signer", "snapshot-key", "snapshot-unencrypted",
-        /* It is not valid for the container, its files or its node. */
-        "target-template", "target-image", "target-privileges", "mount-missing", "file-changed",
-        "file-missing", "model-changed", "model-missing", "driver-differs", "cpu-lacks-feature"};
-
-    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
-        if (text_equal(code, codes[i]))
-            return true;
-    }
-    return false;
-}
-
-bool is_lost_source(const char *code)
-{
-    return text_equal(code, "source-asleep") || text_equal(code, "canary-differs") ||
-           text_equal(code, "engine-crashed");
-}
-
 void auto_copy_text(char *buffer, size_t size, const char *text)
 {
     CLEANUP(free_ptr) char *valid = text_to_utf8(text ? text : "");

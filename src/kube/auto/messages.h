@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "kube/auto/rules.h"
+
 enum auto_state {
     AUTO_SCHEDULED, /* the container does not run yet */
     AUTO_WAITING,   /* it runs, and waits for an answer */
@@ -69,8 +71,9 @@ struct auto_answer {
     struct auto_problem reason;    /* of AUTO_START_COLD */
 };
 
-/* How long an agent keeps a running container waiting: without an answer, and after AUTO_WAIT. */
-enum { AUTO_ANSWER_SECONDS = 8, AUTO_WAIT_SECONDS = 120 };
+/* How long an agent keeps a running container waiting without an answer. After AUTO_WAIT, it is
+ * AUTO_WAIT_SECONDS. */
+enum { AUTO_ANSWER_SECONDS = 8 };
 
 /* Whether it is "auto-", 12 hexadecimal digits, "-" and 8 more. Users can write annotations, and
  * the id names snapshots that are removed later. So it must not name any other snapshot. */
@@ -97,10 +100,3 @@ struct auto_problem auto_problem_of(const char *code, const char *message);
 
 /* As in a report: "not-saved". */
 const char *auto_state_name(enum auto_state state);
-
-/* Whether a restore with this code (may be NULL) has failed because of the version, so that a new
- * one helps: it is missing, damaged, refused by the keys, or not valid for the container. */
-bool is_outdated_snapshot(const char *code);
-
-/* Whether a save with this code (may be NULL) has left its source unfit to serve. */
-bool is_lost_source(const char *code);

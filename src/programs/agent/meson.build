@@ -2,7 +2,7 @@ agent_dependencies = [basic, jansson, http_listener, loop, proc, protocol, criu,
                       restore, kube, kube_auto, pods, seccomp]
 agent_lib = static_library('agent',
   'channel.c', 'settings.c',
-  'executor/busy.c', 'executor/executor.c', 'executor/node-class.c',
+  'executor/busy.c', 'executor/executor.c',
   'journal/journal.c', 'journal/outcome.c',
   'node/auto.c', 'node/decide.c', 'node/effect.c', 'node/node.c', 'node/operations.c', 'node/pods.c',
   'node/prefetch.c', 'node/reports.c', 'node/results.c', 'node/step.c',

@@ -28,7 +28,7 @@ struct agent_settings {
                                    clears, because no operation survives a reboot */
     char *runtime_endpoint;     /* CRI socket; NULL: the first one that answers */
 
-    struct node_class node_class; /* not from the file: programs/agent/executor/node-class.h */
+    struct node_class node_class; /* not from the file: kube/auto/node-class.h */
 
     enum storage_type storage_type; /* fits `base_path` */
     char *scratch_directory;        /* on a disk; for an object store */

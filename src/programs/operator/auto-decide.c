@@ -11,7 +11,6 @@
 
 #define SECOND_USEC ((int64_t)1000000)
 #define MINUTE_USEC (60 * SECOND_USEC)
-#define BACKOFF_MOST_USEC (360 * MINUTE_USEC)
 /* How long the agent of a source may be silent: before it begins, and in each later state. */
 #define BEGIN_USEC (2 * MINUTE_USEC)
 #define WORK_USEC (60 * MINUTE_USEC)
@@ -19,8 +18,6 @@
 #define WAITABLE_USEC (5 * MINUTE_USEC)
 /* How long a node on which restores keep failing gets no snapshot. */
 #define BAD_NODE_USEC (60 * MINUTE_USEC)
-/* With the next one, the pause is 16 minutes. The kubelet starts a container again within 5. */
-#define FAILURES_OF_LOST_SOURCE 3
 /* A pod without an id is deleted unnoticed, so the status is checked this often. */
 #define WITHOUT_AGENT_USEC (10 * SECOND_USEC)
 
@@ -59,16 +56,11 @@ static void show_problem(struct auto_status *status, const struct auto_facts *fa
                       problem->code);
 }
 
-/* The first failure is repeated at once. Then the pause is 1, 4, 16 minutes and so on. */
-static void back_off(struct auto_status *status, int64_t from_usec)
+static void back_off(struct auto_status *status, const char *code, int64_t from_usec)
 {
-    int64_t pause = MINUTE_USEC;
-
-    status->failures++;
-    for (unsigned i = 2; i < status->failures && pause < BACKOFF_MOST_USEC; i++)
-        pause *= 4;
-    if (status->failures > 1)
-        status->retry_usec = from_usec + (pause < BACKOFF_MOST_USEC ? pause : BACKOFF_MOST_USEC);
+    status->failures = auto_count_failure(status->failures, code);
+    if (auto_backoff_seconds(status->failures) > 0)
+        status->retry_usec = from_usec + auto_backoff_seconds(status->failures) * SECOND_USEC;
 }
 
 /* Returns false unless the owner has one template for each revision. Each Job of a CronJob would
@@ -135,10 +127,7 @@ static void fail_source(struct auto_status *status, const struct auto_facts *fac
                         struct auto_problem problem)
 {
     show_problem(status, facts, "SaveFailed", &problem);
-    /* The next container of that pod has to serve, so it must not be the next source. */
-    if (is_lost_source(problem.code) && status->failures < FAILURES_OF_LOST_SOURCE)
-        status->failures = FAILURES_OF_LOST_SOURCE;
-    back_off(status, facts->now_usec);
+    back_off(status, problem.code, facts->now_usec);
     if (is_unsupported(status))
         status->retry_usec = 0;
     status->source = (struct auto_source){0};
@@ -236,23 +225,6 @@ static int64_t follow_source_pod(struct auto_status *status, const struct auto_f
     return 0;
 }
 
-/* Whether a new version could cure this failure of a restore. It can't if the cause is the store,
- * the agent and its keys, the node, or the end of the pod. */
-static bool is_fault_of_snapshot(const char *code)
-{
-    static const char *const others[] = {
-        "store-",        "transfer-",    "cache-",      "disk-full",      "agent-",
-        "operator-",     "operation-",   "interrupted", "grpc-",          "runtime-",
-        "container-",    "pod-",         "target-gone", "target-started", "criu-missing",
-        "criu-unusable", "cuda-driver-", "cuda-gpu-",   "out-of-memory",  "keys-"};
-
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        if (text_starts_with(code, others[i]))
-            return false;
-    }
-    return *code != '\0';
-}
-
 static void note_restore(struct auto_status *status, const struct auto_pod *pod)
 {
     struct auto_version *version = &status->version;
@@ -294,7 +266,7 @@ static void note_fault(struct auto_status *status, const struct auto_facts *fact
                              " is no longer used, because %d restores in a row have failed: %s",
                              version->number, AUTO_FAULTS, pod->report.problem.message);
     show_problem(status, facts, "Unusable", &problem);
-    back_off(status, facts->now_usec);
+    back_off(status, NULL, facts->now_usec);
 }
 
 /* Whether a cold start shows a problem that later pods will have, too. The reasons that the
@@ -526,7 +498,7 @@ static void note_outdated(struct auto_status *status, const struct auto_facts *f
                       "Pod %s can't use version %" PRIu64 ": %s [%s]", pod->name, version->number,
                       status->reason.message, status->reason.code);
     if (version->witness_count == 0)
-        back_off(status, version->saved_usec);
+        back_off(status, NULL, version->saved_usec);
 }
 
 static void choose_source(struct auto_status *status, const struct auto_facts *facts)

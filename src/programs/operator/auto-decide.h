@@ -13,9 +13,6 @@
 #include "kube/controller/events.h"
 #include "programs/operator/auto-status.h"
 
-/* The number of templates of one revision that are saved although no pod is restored from them. */
-enum { AUTO_LONE_TEMPLATES = 3 };
-
 struct auto_facts {
     const char *id;
     int64_t now_usec; /* since 1970 */

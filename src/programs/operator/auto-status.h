@@ -14,7 +14,7 @@
 
 extern const struct kube_resource auto_snapshot_resource;
 
-enum { AUTO_FAULTS = 3, AUTO_WITNESSES = 2, AUTO_OWNERS = 8, AUTO_ENTRIES = 16 };
+enum { AUTO_WITNESSES = 2, AUTO_OWNERS = 8, AUTO_ENTRIES = 16 };
 enum { AUTO_REVISIONS = 16, AUTO_REVISION_SIZE = 128 };
 
 /* The pod that may save the next version. Times are in microseconds since 1970; 0: not set. */

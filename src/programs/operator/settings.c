@@ -10,6 +10,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
+#include "kube/auto/rules.h"
 #include "kube/client/settings-file.h"
 
 #define AT(member) offsetof(struct operator_settings, member)
@@ -121,7 +122,7 @@ int operator_settings_read(const char *path, struct operator_settings *ret, stru
                                          .base_path = text_copy(STORAGE_DIRECTORY),
                                          .claim_mode = text_copy("ReadWriteMany"),
                                          .keep_unused_sec = 24 * 3600,
-                                         .keep_idle_sec = 720 * 3600,
+                                         .keep_idle_sec = AUTO_KEEP_IDLE_SECONDS,
                                          .enabled = true,
                                          .snapshots = true};
     int r = 0;

@@ -33,8 +33,6 @@
 #include "kube/client/object.h"
 #include "programs/agent/operations/operation.h"
 
-enum { WAIT_LEAST_SECONDS = 10, WAIT_USUAL_SECONDS = 20, WAIT_MOST_SECONDS = 120 };
-
 static int claim_error(const struct operation *operation, struct error *error, int number,
                        const char *what)
 {
@@ -194,19 +192,18 @@ static int open_claim(struct operation *operation, const struct container_view *
 }
 
 /* A pod waits for its restore or for its first snapshot, and could do without. With the label, the
- * price of that is known: if the store stays away, the pod is at most half a cold start late. But a
- * server that restarts is worth some seconds in any case. */
+ * price of that is known. */
 struct store_wait operation_store_wait(const struct order *order, const struct auto_answer *answer,
                                        const struct agent_settings *settings)
 {
     const unsigned usual =
-        settings->store_timeout_sec ? settings->store_timeout_sec : WAIT_USUAL_SECONDS;
+        settings->store_timeout_sec ? settings->store_timeout_sec : AUTO_STORE_SECONDS;
     unsigned seconds = usual;
 
     if (!answer)
         return (struct store_wait){.timeout = order->kind == ORDER_RESTORE ? usual : 0};
-    if (answer->cold_seconds && !settings->store_timeout_sec)
-        seconds = MIN(MAX(answer->cold_seconds / 2, WAIT_LEAST_SECONDS), WAIT_MOST_SECONDS);
+    if (!settings->store_timeout_sec)
+        seconds = auto_store_seconds(answer->cold_seconds);
     /* A server may need its time to confirm a large pack. */
     return (struct store_wait){.timeout = order->starts_source ? MAX(seconds, usual) : seconds,
                                .outage = seconds};
@@ -229,8 +226,6 @@ static void set_store_timeout(unsigned seconds)
         (void)setenv("STASIS_STORE_TIMEOUT", text, 1);
 }
 
-/* The new version would otherwise keep packs of the one that it replaces. They may be damaged, or
- * have the earlier contents of a Secret. */
 static bool replaces_tainted_version(const struct operation *operation)
 {
     struct auto_report report;
@@ -238,8 +233,7 @@ static bool replaces_tainted_version(const struct operation *operation)
     return operation->order->starts_source &&
            auto_report_parse(kube_annotation(operation->pod, ANNOTATION_AUTO_REPORT),
                              kube_uid(operation->pod), &report) &&
-           (text_equal(report.why_outdated.code, "snapshot-damaged") ||
-            text_equal(report.why_outdated.code, "target-template"));
+           is_tainted_snapshot(report.why_outdated.code);
 }
 
 int operation_open_store(struct operation *operation, struct error *error)

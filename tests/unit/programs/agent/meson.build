@@ -1,4 +1,4 @@
-foreach name : ['confine', 'decide', 'journal', 'mapped-volumes', 'memory', 'node-class', 'order',
+foreach name : ['confine', 'decide', 'journal', 'mapped-volumes', 'memory', 'order',
                 'pod-events', 'pod-order', 'prefetch', 'protocol', 'restore-context',
                 'restore-request', 'runtime-restart', 'settings', 'slots', 'target', 'web']
   test('agent ' + name,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/agent/executor/node-class.h"
+#include "kube/auto/node-class.h"
 
 #include <fcntl.h>
 #include <sys/utsname.h>

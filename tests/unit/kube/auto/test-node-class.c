@@ -12,7 +12,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "programs/agent/executor/node-class.h"
+#include "kube/auto/node-class.h"
 
 static void write_proc_file(const char *directory, const char *name, const char *text)
 {

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When a snapshot is replaced, and how long a start waits for one. The label and `snapshotctl run
+ * --auto` follow the same rules. Pure functions. */
+#pragma once
+
+#include <stdbool.h>
+
+enum {
+    /* After so many failed restores in a row, a version is no longer used. */
+    AUTO_FAULTS = 3,
+    /* The number of templates of one workload that are saved although none is ever restored. */
+    AUTO_LONE_TEMPLATES = 3,
+    /* How long a start waits for a save that has begun. */
+    AUTO_WAIT_SECONDS = 120,
+    /* How long a snapshot stays unused, if its workload may come back. */
+    AUTO_KEEP_IDLE_SECONDS = 720 * 3600,
+    /* How long a start waits for a store if the time of a cold start is not known. */
+    AUTO_STORE_SECONDS = 20,
+};
+
+/* Whether a restore with this code (may be NULL) has failed because of the version, so that a new
+ * one helps: it is missing, damaged, refused by the keys, or not valid for the workload. */
+bool is_outdated_snapshot(const char *code);
+
+/* Whether the version that replaces one with this code must share no data with it. */
+bool is_tainted_snapshot(const char *code);
+
+/* Whether a new version could cure this failure of a restore. It can't if the cause is the store,
+ * the agent and its keys, the node, or the end of the pod. */
+bool is_fault_of_snapshot(const char *code);
+
+/* Whether a save with this code (may be NULL) has left its source unfit to serve. */
+bool is_lost_source(const char *code);
+
+/* Returns the number of failures in a row after another one with this code (may be NULL). */
+unsigned auto_count_failure(unsigned failures, const char *code);
+
+/* Returns the pause before the next save. The first failure is repeated at once. Then the pause is
+ * 1, 4, 16 minutes and so on. */
+unsigned auto_backoff_seconds(unsigned failures);
+
+/* Returns how long a start waits for a store that is away. `cold_seconds`: 0 if unknown. */
+unsigned auto_store_seconds(unsigned cold_seconds);
