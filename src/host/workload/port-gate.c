@@ -1,0 +1,423 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "host/workload/port-gate.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_queue.h>
+#include <linux/netfilter/xt_NFQUEUE.h>
+#include <linux/netlink.h>
+#include <netinet/ip.h>
+#include <netinet/ip6.h>
+#include <netinet/tcp.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/text.h"
+#include "base/proc/netfilter.h"
+#include "base/proc/sockets.h"
+
+#define GATE_CHAIN "input"
+
+enum {
+    REFUSED_MARK = 0x53540000, /* without the bits that kube-proxy and VPNs use */
+    FIRST_QUEUE = 21332,       /* other programs count from 0 */
+    QUEUE_TRIES = 1024,
+    NFQUEUE_REVISION = 3, /* of struct xt_NFQ_info_v3 */
+    HEADER_BYTES = 128,
+    TCP_FLAGS_OFFSET = 13,
+    IPV4_OFFSET = 12,
+    PACKETS_AT_ONCE = 64,
+};
+
+/* An expression of a rule, while its attributes are added. */
+struct expression {
+    size_t element, data;
+};
+
+static struct expression begin_expression(struct netfilter_request *request, const char *name)
+{
+    struct expression expression = {.element = netfilter_begin_nested(request, NFTA_LIST_ELEM)};
+
+    netfilter_add_text(request, NFTA_EXPR_NAME, name);
+    expression.data = netfilter_begin_nested(request, NFTA_EXPR_DATA);
+    return expression;
+}
+
+static void end_expression(struct netfilter_request *request, struct expression expression)
+{
+    netfilter_end_nested(request, expression.data);
+    netfilter_end_nested(request, expression.element);
+}
+
+static void add_rule_value(struct netfilter_request *request, uint16_t type, const void *value,
+                           size_t length)
+{
+    const size_t begun = netfilter_begin_nested(request, type);
+
+    netfilter_add_data(request, NFTA_DATA_VALUE, value, length);
+    netfilter_end_nested(request, begun);
+}
+
+/* The rule goes on only if what was loaded last has this value. */
+static void match_loaded(struct netfilter_request *request, const void *value, size_t length)
+{
+    const struct expression expression = begin_expression(request, "cmp");
+
+    netfilter_add_number(request, NFTA_CMP_SREG, NFT_REG_1);
+    netfilter_add_number(request, NFTA_CMP_OP, NFT_CMP_EQ);
+    add_rule_value(request, NFTA_CMP_DATA, value, length);
+    end_expression(request, expression);
+}
+
+static void match_meta(struct netfilter_request *request, uint32_t key, const void *value,
+                       size_t length)
+{
+    const struct expression expression = begin_expression(request, "meta");
+
+    netfilter_add_number(request, NFTA_META_KEY, key);
+    netfilter_add_number(request, NFTA_META_DREG, NFT_REG_1);
+    end_expression(request, expression);
+    match_loaded(request, value, length);
+}
+
+static void load_tcp_header(struct netfilter_request *request, uint32_t offset, uint32_t length)
+{
+    const struct expression expression = begin_expression(request, "payload");
+
+    netfilter_add_number(request, NFTA_PAYLOAD_BASE, NFT_PAYLOAD_TRANSPORT_HEADER);
+    netfilter_add_number(request, NFTA_PAYLOAD_OFFSET, offset);
+    netfilter_add_number(request, NFTA_PAYLOAD_LEN, length);
+    netfilter_add_number(request, NFTA_PAYLOAD_DREG, NFT_REG_1);
+    end_expression(request, expression);
+}
+
+static void match_first_packet(struct netfilter_request *request)
+{
+    struct expression expression;
+
+    load_tcp_header(request, TCP_FLAGS_OFFSET, 1);
+    expression = begin_expression(request, "bitwise");
+    netfilter_add_number(request, NFTA_BITWISE_SREG, NFT_REG_1);
+    netfilter_add_number(request, NFTA_BITWISE_DREG, NFT_REG_1);
+    netfilter_add_number(request, NFTA_BITWISE_LEN, 1);
+    add_rule_value(request, NFTA_BITWISE_MASK, &(uint8_t){TH_SYN | TH_ACK}, 1);
+    add_rule_value(request, NFTA_BITWISE_XOR, &(uint8_t){0}, 1);
+    end_expression(request, expression);
+    match_loaded(request, &(uint8_t){TH_SYN}, 1);
+}
+
+static void add_table_message(struct netfilter_request *request, uint16_t type, uint16_t flags)
+{
+    netfilter_add_message(request, (uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | type),
+                          NLM_F_CREATE | flags, NFPROTO_INET, 0);
+}
+
+/* Begins a rule for the first packets to the port. Returns what netfilter_end_nested() needs. */
+static size_t begin_port_rule(struct netfilter_request *request, const char *table, uint16_t port)
+{
+    size_t begun;
+
+    add_table_message(request, NFT_MSG_NEWRULE, NLM_F_APPEND);
+    netfilter_add_text(request, NFTA_RULE_TABLE, table);
+    netfilter_add_text(request, NFTA_RULE_CHAIN, GATE_CHAIN);
+    begun = netfilter_begin_nested(request, NFTA_RULE_EXPRESSIONS);
+    match_meta(request, NFT_META_L4PROTO, &(uint8_t){IPPROTO_TCP}, 1);
+    load_tcp_header(request, offsetof(struct tcphdr, th_dport), sizeof port);
+    match_loaded(request, &(uint16_t){htons(port)}, sizeof port);
+    match_first_packet(request);
+    return begun;
+}
+
+/* A verdict can't reject a packet, but it can mark it and send it through the chain again. */
+static void add_reject_rule(struct netfilter_request *request, const char *table, uint16_t port)
+{
+    const size_t begun = begin_port_rule(request, table, port);
+    struct expression expression;
+
+    match_meta(request, NFT_META_MARK, &(uint32_t){REFUSED_MARK}, sizeof(uint32_t));
+    expression = begin_expression(request, "reject");
+    netfilter_add_number(request, NFTA_REJECT_TYPE, NFT_REJECT_TCP_RST);
+    end_expression(request, expression);
+    netfilter_end_nested(request, begun);
+}
+
+/* This is the target of iptables, because some kernels lack the expression "queue". */
+static void add_queue_rule(struct netfilter_request *request, const char *table,
+                           const struct port_gate *gate)
+{
+    const struct xt_NFQ_info_v3 target = {
+        .queuenum = gate->queue, .queues_total = 1, .flags = NFQ_FLAG_BYPASS};
+    const size_t begun = begin_port_rule(request, table, gate->port);
+    const struct expression expression = begin_expression(request, "target");
+
+    netfilter_add_text(request, NFTA_TARGET_NAME, "NFQUEUE");
+    netfilter_add_number(request, NFTA_TARGET_REV, NFQUEUE_REVISION);
+    netfilter_add_data(request, NFTA_TARGET_INFO, &target, sizeof target);
+    end_expression(request, expression);
+    netfilter_end_nested(request, begun);
+}
+
+static int create_gate_table(const struct port_gate *gate)
+{
+    CLEANUP(free_ptr) char *table = text_format("stasis-gate-%u", gate->queue);
+    struct netfilter_request request = {0};
+    size_t hook;
+
+    netfilter_add_batch_mark(&request, NFNL_MSG_BATCH_BEGIN);
+    add_table_message(&request, NFT_MSG_NEWTABLE, NLM_F_EXCL);
+    netfilter_add_text(&request, NFTA_TABLE_NAME, table);
+    netfilter_add_number(&request, NFTA_TABLE_FLAGS, NFT_TABLE_F_OWNER);
+    add_table_message(&request, NFT_MSG_NEWCHAIN, 0);
+    netfilter_add_text(&request, NFTA_CHAIN_TABLE, table);
+    netfilter_add_text(&request, NFTA_CHAIN_NAME, GATE_CHAIN);
+    netfilter_add_text(&request, NFTA_CHAIN_TYPE, "filter");
+    hook = netfilter_begin_nested(&request, NFTA_CHAIN_HOOK);
+    netfilter_add_number(&request, NFTA_HOOK_HOOKNUM, NF_INET_LOCAL_IN);
+    netfilter_add_number(&request, NFTA_HOOK_PRIORITY, 0);
+    netfilter_end_nested(&request, hook);
+    add_reject_rule(&request, table, gate->port);
+    add_queue_rule(&request, table, gate);
+    netfilter_add_batch_mark(&request, NFNL_MSG_BATCH_END);
+    return netfilter_call(gate->table, &request);
+}
+
+static void add_queue_message(struct netfilter_request *request, uint16_t type, uint16_t queue)
+{
+    netfilter_add_message(request, (uint16_t)(NFNL_SUBSYS_QUEUE << 8 | type), 0, AF_UNSPEC, queue);
+}
+
+static int configure_queue(const struct port_gate *gate, uint8_t command)
+{
+    const struct nfqnl_msg_config_params copy = {.copy_range = htonl(HEADER_BYTES),
+                                                 .copy_mode = NFQNL_COPY_PACKET};
+    struct netfilter_request request = {0};
+
+    add_queue_message(&request, NFQNL_MSG_CONFIG, gate->queue);
+    netfilter_add_data(&request, NFQA_CFG_CMD, &(struct nfqnl_msg_config_cmd){.command = command},
+                       sizeof(struct nfqnl_msg_config_cmd));
+    if (command == NFQNL_CFG_CMD_BIND)
+        netfilter_add_data(&request, NFQA_CFG_PARAMS, &copy, sizeof copy);
+    return netfilter_call(gate->packets, &request);
+}
+
+static int set_up_gate(struct port_gate *gate)
+{
+    int r = -EPERM; /* the answer for a queue of another socket */
+
+    gate->packets = netfilter_open();
+    gate->table = netfilter_open();
+    if (gate->packets < 0 || gate->table < 0)
+        return gate->packets < 0 ? gate->packets : gate->table;
+    for (int i = 0; (r == -EPERM || r == -EBUSY) && i < QUEUE_TRIES; i++) {
+        gate->queue = (uint16_t)(FIRST_QUEUE + i);
+        r = configure_queue(gate, NFQNL_CFG_CMD_BIND);
+    }
+    return r < 0 ? r : create_gate_table(gate);
+}
+
+int port_gate_close(struct port_gate *gate, uint16_t port, struct error *error)
+{
+    struct port_gate closed = {.port = port};
+    int r;
+
+    if (gate->packets >= 0 && gate->port == port)
+        return 0;
+    r = set_up_gate(&closed);
+    if (r < 0) {
+        close_fd(&closed.table);
+        close_fd(&closed.packets);
+        return error_set(error, "source-no-gate", r,
+                         "Can't keep clients from port %u with nftables and NFQUEUE", port);
+    }
+    port_gate_open(gate);
+    *gate = closed;
+    return 0;
+}
+
+/* The first packet of a connection. IPv4 addresses are mapped to IPv6. */
+struct first_packet {
+    uint32_t id;
+    uint8_t source[16], destination[16];
+    uint16_t source_port; /* 0: not known */
+};
+
+static void map_ipv4(const struct in_addr *address, uint8_t ret[16])
+{
+    memset(ret, 0, IPV4_OFFSET);
+    ret[IPV4_OFFSET - 2] = ret[IPV4_OFFSET - 1] = 0xff;
+    memcpy(ret + IPV4_OFFSET, address, sizeof *address);
+}
+
+static void parse_packet_headers(const uint8_t *data, size_t length, struct first_packet *packet)
+{
+    size_t tcp = length;
+    struct ip6_hdr v6;
+    struct ip v4;
+
+    memcpy(&v4, data, sizeof v4);
+    if (v4.ip_v == IPVERSION) {
+        map_ipv4(&v4.ip_src, packet->source);
+        map_ipv4(&v4.ip_dst, packet->destination);
+        tcp = (size_t)v4.ip_hl * 4;
+    } else if (length >= sizeof v6) {
+        memcpy(&v6, data, sizeof v6);
+        memcpy(packet->source, &v6.ip6_src, sizeof packet->source);
+        memcpy(packet->destination, &v6.ip6_dst, sizeof packet->destination);
+        tcp = v6.ip6_nxt == IPPROTO_TCP ? sizeof v6 : length;
+    }
+    if (tcp + 2 <= length)
+        packet->source_port = (uint16_t)(data[tcp] << 8 | data[tcp + 1]);
+}
+
+static size_t receive_packets(int socket, struct first_packet packets[PACKETS_AT_ONCE])
+{
+    size_t count = 0;
+
+    for (int i = 0; i < PACKETS_AT_ONCE; i++) {
+        char message[2048];
+        const ssize_t got = recv(socket, message, sizeof message, 0);
+        const size_t length = got > 0 ? (size_t)got : 0;
+        size_t bytes = 0;
+        const void *id = netfilter_find(message, length, NFQA_PACKET_HDR, sizeof(uint32_t), NULL);
+        const void *data = netfilter_find(message, length, NFQA_PAYLOAD, sizeof(struct ip), &bytes);
+
+        /* ENOBUFS: the kernel has dropped packets, and their clients send them again. */
+        if (got < 0 && errno != ENOBUFS)
+            break;
+        if (!id || !data)
+            continue;
+        packets[count] = (struct first_packet){0};
+        memcpy(&packets[count].id, id, sizeof(uint32_t));
+        parse_packet_headers(data, bytes, &packets[count++]);
+    }
+    return count;
+}
+
+/* The sockets that listen on a port, or are connecting to it. */
+struct port_sockets {
+    struct socket_table table;
+    uint64_t *inodes;
+    pid_t *owners; /* 0: not a process of the tree */
+    size_t count;
+};
+
+static void port_sockets_done(struct port_sockets *sockets)
+{
+    socket_table_done(&sockets->table);
+    free(sockets->inodes);
+    free(sockets->owners);
+}
+
+/* After a failure there are none. */
+static struct port_sockets port_sockets_read(pid_t root, uint16_t port)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    struct port_sockets sockets = {0};
+
+    (void)socket_table_read(root, &sockets.table, NULL);
+    sockets.inodes = allocate((sockets.table.count + 1) * sizeof *sockets.inodes);
+    sockets.owners = allocate((sockets.table.count + 1) * sizeof *sockets.owners);
+    for (size_t i = 0; i < sockets.table.count; i++) {
+        const struct socket_entry *entry = &sockets.table.entries[i];
+
+        if (entry->family != AF_UNIX && entry->type == SOCK_STREAM && entry->inode != 0 &&
+            ((entry->state == SOCKET_LISTENING && entry->local_port == port) ||
+             (entry->state == SOCKET_SYN_SENT && entry->remote_port == port)))
+            sockets.inodes[sockets.count++] = entry->inode;
+    }
+    if (sockets.count > 0 && process_tree_read(root, &tree, NULL) < 0)
+        sockets.count = 0;
+    descriptor_owners_find_in("socket", sockets.inodes, sockets.count, &tree, sockets.owners);
+    return sockets;
+}
+
+static bool listener_takes(const struct socket_entry *listener, const uint8_t address[16])
+{
+    static const uint8_t any[16];
+    uint8_t any_ipv4[16];
+    bool is_ipv4;
+
+    map_ipv4(&(struct in_addr){INADDR_ANY}, any_ipv4);
+    is_ipv4 = memcmp(address, any_ipv4, IPV4_OFFSET) == 0;
+    if (memcmp(listener->local, any, sizeof any) == 0)
+        return !is_ipv4 || listener->dual_stack;
+    return memcmp(listener->local, address, sizeof any) == 0 ||
+           (is_ipv4 && memcmp(listener->local, any_ipv4, sizeof any) == 0);
+}
+
+/* Without any listener it is refused, too: the workload may listen by the time that it passes. */
+static bool packet_may_pass(const struct port_sockets *sockets, const struct first_packet *packet)
+{
+    for (size_t i = 0; i < sockets->count; i++) {
+        const struct socket_entry *entry = socket_table_find(&sockets->table, sockets->inodes[i]);
+        const bool is_own = sockets->owners[i] != 0;
+
+        if (entry->state == SOCKET_LISTENING
+                ? !is_own && listener_takes(entry, packet->destination)
+                : is_own && entry->local_port == packet->source_port &&
+                      memcmp(entry->local, packet->source, sizeof entry->local) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void send_verdict(const struct port_gate *gate, const struct first_packet *packet,
+                         bool passes)
+{
+    const struct nfqnl_msg_verdict_hdr verdict = {.verdict = htonl(passes ? NF_ACCEPT : NF_REPEAT),
+                                                  .id = packet->id};
+    struct netfilter_request request = {0};
+
+    add_queue_message(&request, NFQNL_MSG_VERDICT, gate->queue);
+    netfilter_add_data(&request, NFQA_VERDICT_HDR, &verdict, sizeof verdict);
+    if (!passes)
+        netfilter_add_number(&request, NFQA_MARK, REFUSED_MARK);
+    (void)send(gate->packets, request.data, request.length, 0);
+}
+
+void port_gate_answer(const struct port_gate *gate)
+{
+    struct first_packet packets[PACKETS_AT_ONCE];
+    /* First, so that the sockets of their clients exist when the table is read. */
+    const size_t count = receive_packets(gate->packets, packets);
+    CLEANUP(port_sockets_done) struct port_sockets sockets = {0};
+
+    if (count > 0)
+        sockets = port_sockets_read(getpid(), gate->port);
+    for (size_t i = 0; i < count; i++)
+        send_verdict(gate, &packets[i], packet_may_pass(&sockets, &packets[i]));
+}
+
+void port_gate_open(struct port_gate *gate)
+{
+    struct first_packet packets[PACKETS_AT_ONCE];
+
+    if (gate->packets < 0)
+        return;
+    /* The kernel drops what still waits when the queue or the table ends. Its client would try
+     * again only after a second. */
+    for (size_t i = 0, count = receive_packets(gate->packets, packets); i < count; i++)
+        send_verdict(gate, &packets[i], true);
+    /* A child may still have the sockets. Without the queue, the table lets all packets pass. */
+    (void)configure_queue(gate, NFQNL_CFG_CMD_UNBIND);
+    close_fd(&gate->table);
+    close_fd(&gate->packets);
+}
+
+bool tree_listens_on(pid_t root, uint16_t port)
+{
+    CLEANUP(port_sockets_done) struct port_sockets sockets = port_sockets_read(root, port);
+
+    for (size_t i = 0; i < sockets.count; i++) {
+        if (sockets.owners[i] != 0 &&
+            socket_table_find(&sockets.table, sockets.inodes[i])->state == SOCKET_LISTENING)
+            return true;
+    }
+    return false;
+}
