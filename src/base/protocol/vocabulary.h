@@ -175,6 +175,9 @@
 /* A file in the directory of a snapshot's id, with the result of the last capture by an agent. */
 #define SNAPSHOT_DONE "checkpoint.done"
 
+/* Another one, with the date on which `snapshotctl run --auto` has last saved or restored it. */
+#define SNAPSHOT_USED "last-used"
+
 /* Names (prctl(2), PR_SET_NAME) by which the first process of a container informs the agent: it
  * waits for the agent to restore a snapshot, it restores the snapshot itself, or it continues
  * without the agent. Until it has decided, it has the name of its program. */

@@ -132,8 +132,8 @@ static bool has_only_trash(int parent)
     return true;
 }
 
-/* Removes <path>/<id>/versions and <path>/<id> if they are empty, except for the file
- * SNAPSHOT_DONE. */
+/* Removes <path>/<id>/versions and <path>/<id> if they are empty, except for the files
+ * SNAPSHOT_DONE and SNAPSHOT_USED. */
 static void remove_empty(const struct store *store, const char *id)
 {
     CLEANUP(close_fd) int root = open(store->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -144,6 +144,7 @@ static void remove_empty(const struct store *store, const char *id)
         return;
     /* This file reports a successful capture, which has no snapshot any more. */
     (void)unlinkat(parent, SNAPSHOT_DONE, 0);
+    (void)unlinkat(parent, SNAPSHOT_USED, 0);
     (void)unlinkat(root, id, AT_REMOVEDIR);
 }
 

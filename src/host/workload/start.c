@@ -78,7 +78,8 @@ static int set_up_stdio(const struct supervisor_stdio *stdio)
 
     if (stdio->kind == STDIO_INHERIT)
         return reopen_stdio();
-    if (dup2(input, 0) < 0 || dup2(output, 1) < 0 || dup2(output, 2) < 0)
+    if (dup2(input, 0) < 0 || dup2(stdio->pipe >= 0 ? stdio->pipe : output, 1) < 0 ||
+        dup2(stdio->pipe >= 0 ? stdio->error_pipe : output, 2) < 0)
         return -errno;
     return 0;
 }
@@ -243,6 +244,28 @@ static int report_start_failure(const struct workload_request *request,
     default:
         return error_set(error, "system", number, "%s", messages[failure->step]);
     }
+}
+
+int workload_execute(const struct workload_request *request, struct error *error)
+{
+    const struct workload_user *user = request->user;
+    struct start_failure failure = {.step = START_ENVIRONMENT};
+    int r = add_variables(request);
+
+    if (r == 0 && user && user->credentials.users[0] != geteuid()) {
+        failure.step = START_USER;
+        r = credentials_assume(&user->credentials);
+    }
+    if (r == 0 && request->directory) {
+        failure.step = START_DIRECTORY;
+        r = chdir(request->directory) < 0 ? -errno : 0;
+    }
+    if (r == 0) {
+        failure.step = START_EXECUTION;
+        (void)execvp(request->command[0], (char *const *)(uintptr_t)request->command);
+    }
+    failure.number = r < 0 ? -r : errno;
+    return report_start_failure(request, &failure, error);
 }
 
 /* Waits until the command has been executed. The pipe closes at exec, or has the failure. */
@@ -429,6 +452,7 @@ static int start_and_record(struct command *command, int directory, int lock,
         .lock = lock,
         .tmpdir = find_tmpdir(request),
         .recorder = &command->recorder,
+        .owner = request->owner,
         .begin = begin_command,
         .context = command,
     };
@@ -488,7 +512,7 @@ int workload_start(const struct workload_request *request, struct workload *ret_
         .name = text_copy(request->name),
         .mode = request->mode,
         .command = command_json(request->command),
-        .stdio = text_copy(stdio_name(request->stdio)),
+        .stdio = text_copy(stdio_name(request->owner ? STDIO_INHERIT : request->stdio)),
         .private_shm = request->private_shm,
     };
     struct command command = {.request = request, .mask = umask(SUPERVISOR_UMASK)};

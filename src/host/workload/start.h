@@ -25,6 +25,7 @@ struct workload_request {
     bool preload_gpu_library; /* so that its device memory can be saved by the direct path */
     /* io_uring is disabled otherwise: CRIU can't save a process that uses it */
     bool allow_io_uring;
+    const struct supervisor_owner *owner; /* only with STDIO_LOG, which it replaces; or NULL */
 };
 
 /*
@@ -35,6 +36,10 @@ struct workload_request {
  */
 int workload_start(const struct workload_request *request, struct workload *ret_workload,
                    struct supervisor *ret_supervisor, struct error *error);
+
+/* Replaces this process by the command, with its variables, user and directory. It is no workload
+ * then, and can't be saved. Returns only after a failure, with the errors of workload_start(). */
+int workload_execute(const struct workload_request *request, struct error *error);
 
 /* Fills in the pids and the start time of a workload after the supervisor has started its first
  * process. */

@@ -11,6 +11,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
+#include "base/proc/ending.h"
 #include "base/proc/tree.h"
 #include "host/records/workloads.h"
 
@@ -123,4 +124,23 @@ int workload_stop(const char *state, const char *name, unsigned timeout_msec, st
     r = end_workload(&workload, timeout_msec, error);
     workload_done(&workload);
     return r;
+}
+
+void workloads_await_ending(const char *state)
+{
+    char **names = NULL;
+
+    if (workload_names(state, &names, NULL) < 0)
+        return;
+    for (char **name = names; *name; name++) {
+        CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+        CLEANUP(close_fd)
+        int supervisor =
+            workload_load(state, *name, &workload, NULL) < 0 ? -1 : open_supervisor(&workload);
+
+        if (supervisor >= 0 && process_is_ending(workload.supervisor))
+            (void)has_ended_within(supervisor, KILL_TIMEOUT_MSEC);
+        free(*name);
+    }
+    free(names);
 }

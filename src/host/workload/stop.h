@@ -7,3 +7,6 @@
  * all its processes after `timeout_msec`. Returns once all have ended. Errors:
  * "workload-unkillable", and those of workload_load_living(). */
 int workload_stop(const char *state, const char *name, unsigned timeout_msec, struct error *error);
+
+/* Waits up to ten seconds for each workload whose supervisor is exiting, and so kills it. */
+void workloads_await_ending(const char *state);

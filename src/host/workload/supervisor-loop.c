@@ -117,7 +117,7 @@ _Noreturn static void record_exit_status(struct supervisor_loop *loop, int wait_
     (void)file_write_atomic(loop->directory, "exit.json", text, strlen(text));
     /* The next copy may be restored as soon as the lock of the name is free. */
     path_claims_release(loop->claims);
-    _exit(0);
+    _exit(decode_wait_status(wait_status));
 }
 
 static void reap_ended(struct supervisor_loop *loop)
@@ -286,10 +286,13 @@ _Noreturn void supervisor_run(struct supervisor_loop *loop)
             {.fd = loop->pipe, .events = POLLIN},
             {.fd = pausing ? -1 : loop->files.events, .events = POLLIN},
             {.fd = loop->files.listener, .events = POLLIN},
-            {.fd = loop->view ? loop->view->events : -1, .events = POLLIN}};
+            {.fd = loop->view ? loop->view->events : -1, .events = POLLIN},
+            {.fd = loop->released ? loop->owner : -1, .events = POLLIN}};
 
         if (poll(waits, sizeof waits / sizeof waits[0], pausing ? FILE_EVENTS_PAUSE_MSEC : -1) < 0)
             continue;
+        if (waits[7].revents)
+            supervisor_end_all(loop);
         pausing = waits[4].revents != 0;
         if (pausing)
             own_files_watch_update(&loop->files);

@@ -27,6 +27,7 @@ struct supervisor_loop {
     struct own_files_watch files;
     int claims;                /* on these files (path-claims.h), or negative */
     int recorder;              /* its socket, or -1 */
+    int owner;                 /* pidfd of a process with which the workload ends, or -1 */
     struct private_view *view; /* if they are private (private-view.h), or NULL */
     /* Bytes for the terminal that it could not take yet. No further message is received then. */
     char input[SUPERVISOR_INPUT_MAXIMUM];

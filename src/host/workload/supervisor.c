@@ -77,15 +77,19 @@ static int prepare_stdio(const struct supervisor_plan *plan, struct supervisor_s
     int pair[2];
     const char *path = plan->mode == WORKLOAD_OWN_PIDS ? SUPERVISOR_LOG : plan->log_path;
 
-    *stdio = (struct supervisor_stdio){.kind = plan->stdio, .terminal = -1, .pipe = -1};
+    *stdio = (struct supervisor_stdio){
+        .kind = plan->stdio, .terminal = -1, .pipe = -1, .error_pipe = -1};
     stdio->log = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY, 0600);
     if (stdio->log < 0)
         return error_set(error, "namespace-setup", errno, "Can't open the log %s", path);
-    if (plan->needs_pipe) {
+    if (plan->owner) {
+        stdio->pipe = plan->owner->output;
+        stdio->error_pipe = plan->owner->errors;
+    } else if (plan->needs_pipe) {
         if (pipe2(pair, O_CLOEXEC) < 0)
             return error_set(error, "namespace-setup", errno, "Can't create a pipe");
         loop->pipe = pair[0];
-        stdio->pipe = pair[1];
+        stdio->pipe = stdio->error_pipe = pair[1];
     }
     if (plan->stdio == STDIO_PTY)
         return open_terminal(plan->terminal, &loop->master, &stdio->terminal, error);
@@ -99,7 +103,7 @@ static void close_other_fds(const struct supervisor_loop *loop)
     const int own[] = {loop->socket,        loop->directory,    loop->lock,
                        loop->master,        loop->pipe,         loop->log,
                        loop->helper_socket, loop->files.events, loop->files.listener,
-                       loop->claims,        loop->recorder};
+                       loop->claims,        loop->recorder,     loop->owner};
     const size_t count = sizeof own / sizeof own[0];
     int kept[sizeof own / sizeof own[0] + PRIVATE_VIEW_DESCRIPTORS_MAXIMUM];
 
@@ -153,6 +157,7 @@ _Noreturn static void supervisor_main(const struct supervisor_plan *plan, int so
                                    .files = OWN_FILES_WATCH_INIT,
                                    .claims = open_plan_claims(plan),
                                    .recorder = plan->recorder ? *plan->recorder : -1,
+                                   .owner = plan->owner ? plan->owner->process : -1,
                                    .view = plan->view,
                                    .host_mode = plan->mode == WORKLOAD_HOST_PIDS};
     struct error error = ERROR_INIT;

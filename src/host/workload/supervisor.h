@@ -5,7 +5,7 @@
  * supervisor also prepares the other namespaces: CRIU restores processes into them, and never
  * restores namespaces itself. For a workload among the machine's processes, the supervisor is the
  * reaper of orphans. It holds the lock of the workload's name, relays a terminal to the log, and
- * records how the workload ended.
+ * records how the workload ended, which is also its own exit status.
  *
  * Until it is released, the supervisor ends with the process that started it, and kills every
  * process of the workload. So a failed start or restore leaves no process behind.
@@ -31,7 +31,16 @@ struct supervisor_stdio {
     enum stdio_kind kind;
     int log;      /* open for appending, in the workload's mount namespace */
     int terminal; /* STDIO_PTY: the workload's side of the terminal; else -1 */
-    int pipe;     /* writing end of a pipe that is relayed to the log; -1: not requested */
+    /* Writing ends of pipes for standard output and standard error: those of the owner, or else
+     * one that is relayed to the log. -1: not requested. */
+    int pipe, error_pipe;
+};
+
+/* A process that stands in for the workload: it reads the output, and the workload is killed when
+ * it ends. Only WORKLOAD_OWN_PIDS. */
+struct supervisor_owner {
+    int process;        /* pidfd */
+    int output, errors; /* writing ends of two pipes */
 };
 
 /* The first processes of a workload, with pids as in its own pid namespace; -1: not known yet. */
@@ -73,6 +82,7 @@ struct supervisor_plan {
     /* The socket of its recorder (host/reads/recorder.h), which the supervisor keeps; or NULL. */
     const int *recorder;
     struct private_view *view; /* its mount namespace (private-view.h); NULL: a new one */
+    const struct supervisor_owner *owner; /* or NULL */
     supervisor_begin_function *begin;
     void *context;
 };

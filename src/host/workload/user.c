@@ -5,7 +5,9 @@
 #include <grp.h>
 #include <pwd.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 
 static void fill_ids(const struct passwd *entry, struct credentials *credentials)
@@ -50,10 +52,32 @@ void workload_user_done(struct workload_user *user)
     *user = WORKLOAD_USER_INIT;
 }
 
+void workload_user_list_variables(const struct workload_user *user, json_t *list)
+{
+    const char *const variables[][2] = {{"HOME", user->home},
+                                        {"USER", user->name},
+                                        {"LOGNAME", user->name},
+                                        {"SHELL", user->shell}};
+
+    for (size_t i = 0; i < sizeof variables / sizeof *variables; i++) {
+        CLEANUP(free_ptr) char *assignment = text_format("%s=%s", variables[i][0], variables[i][1]);
+
+        (void)json_array_append_new(list, json_string_nocheck(assignment));
+    }
+}
+
 int workload_user_set_environment(const struct workload_user *user)
 {
-    if (setenv("HOME", user->home, 1) < 0 || setenv("USER", user->name, 1) < 0 ||
-        setenv("LOGNAME", user->name, 1) < 0 || setenv("SHELL", user->shell, 1) < 0)
-        return -errno;
+    json_auto_t *list = json_array();
+
+    workload_user_list_variables(user, list);
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        CLEANUP(free_ptr) char *value = text_copy(json_string_value(json_array_get(list, i)));
+        char *rest = value;
+        const char *name = strsep(&rest, "=");
+
+        if (setenv(name, rest, 1) < 0)
+            return -errno;
+    }
     return 0;
 }

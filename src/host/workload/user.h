@@ -2,6 +2,8 @@
 /* The user that a workload runs as: `snapshotctl run --user`. */
 #pragma once
 
+#include <jansson.h>
+
 #include "base/basic/error.h"
 #include "base/proc/credentials.h"
 
@@ -18,5 +20,8 @@ int workload_user_find(const char *name, struct workload_user *ret, struct error
 
 void workload_user_done(struct workload_user *user);
 
-/* Sets HOME, USER, LOGNAME and SHELL of this process. Returns 0 or a negative errno. */
+/* Appends HOME, USER, LOGNAME and SHELL to an array, as NAME=VALUE. */
+void workload_user_list_variables(const struct workload_user *user, json_t *list);
+
+/* Sets these variables of this process. Returns 0 or a negative errno. */
 int workload_user_set_environment(const struct workload_user *user);

@@ -315,13 +315,13 @@ static char *descriptor_key(const struct descriptor *descriptor)
     return descriptor->kind == DESCRIPTOR_TERMINAL ? terminal_key(descriptor) : NULL;
 }
 
-/* Finds out which external files are standard descriptors of the root process. If several
+/* Finds out which external files are standard descriptors of the command. If several
  * descriptors refer to one file, the lowest counts. */
-static void find_stdio(pid_t root, struct connections *connections)
+static void find_stdio(pid_t command, struct connections *connections)
 {
     CLEANUP(descriptor_table_done) struct descriptor_table table = DESCRIPTOR_TABLE_INIT;
 
-    if (connections->file_count == 0 || descriptor_table_read(root, &table, NULL) < 0)
+    if (connections->file_count == 0 || descriptor_table_read(command, &table, NULL) < 0)
         return;
     for (size_t i = 0; i < table.count && table.descriptors[i].fd <= 2; i++) {
         CLEANUP(free_ptr) char *key = descriptor_key(&table.descriptors[i]);
@@ -462,7 +462,7 @@ int connections_read(const struct capture_source *source, struct connections *re
     if (r == 0)
         r = find_external_files(&files, &connections, error);
     if (r == 0) {
-        find_stdio(source->root, &connections);
+        find_stdio(capture_source_main(source)->pid, &connections);
         r = add_controlling_terminal(&files, &connections, error);
     }
     if (r < 0) {

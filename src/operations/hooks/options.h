@@ -31,6 +31,9 @@ struct hooks_options {
     bool notes_waits; /* somebody watches, and wants to know why the source is not ready */
     /* `pid` and `inner_pid`: the first process of the copy, from HOOKS_RUNNING on. */
     void (*on_stage)(void *context, enum hooks_stage stage, pid_t pid, pid_t inner_pid);
+    /* May refuse to go on with this recipe (profile_recipe()): when a source is warm, before it is
+     * asked the canary, and before a restore changes anything. */
+    int (*admit)(void *context, const json_t *recipe, struct error *error);
     void *context;
     /* Stays open until the source is awake, also if the caller is killed. It is the only descriptor
      * that `on_stage` can use at HOOKS_AWAKE. */

@@ -130,11 +130,13 @@ int source_hooks_await_ready(struct source_hooks *hooks, struct error *error)
 
 int source_hooks_warm_up(struct source_hooks *hooks, struct error *error)
 {
+    const struct hooks_options *options = hooks->options;
     int r = run_hook(hooks, "warmUp", "warm up", error);
 
     if (r < 0)
         return crash_explain(&hooks->processes, error_wrap(error, r, "The warm-up failed"), error);
-    return fault_point("hooks-warm", error);
+    r = fault_point("hooks-warm", error);
+    return r == 0 && options->admit ? options->admit(options->context, hooks->recipe, error) : r;
 }
 
 /* Only an engine that lacks the route is excused, unless a profile says that its request is

@@ -49,6 +49,7 @@ static int check_kind_of_snapshot(const struct restore *restore, struct error *e
 /* Opens the snapshot and checks it against the target. Changes nothing. */
 static int check_snapshot(struct restore *restore, struct error *error)
 {
+    const struct hooks_options *hooks = &restore->options->hooks;
     int r = restore->ops->find ? restore->ops->find(restore, error) : 0;
 
     if (r == 0)
@@ -57,6 +58,8 @@ static int check_snapshot(struct restore *restore, struct error *error)
     (void)umask(SUPERVISOR_UMASK);
     if (r == 0)
         r = check_kind_of_snapshot(restore, error);
+    if (r == 0 && hooks->admit)
+        r = hooks->admit(hooks->context, restore->hooks.recipe, error);
     if (r == 0)
         r = restore_check_resources(restore, error);
     if (r == 0)

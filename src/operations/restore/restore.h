@@ -64,6 +64,7 @@ struct restore_request {
     bool own_network;
     bool any_files;     /* restore even if files that the processes had open have changed since */
     bool append_output; /* the same for output files, at whose end the processes continue */
+    const struct supervisor_owner *owner; /* or NULL */
 };
 
 struct restore_result {

@@ -22,8 +22,10 @@ static int *open_replacements(const struct description *saved, const struct supe
 
         if (replacement->terminal)
             fds[i] = stdio->terminal;
+        else if (!replacement->writes)
+            fds[i] = null;
         else
-            fds[i] = replacement->writes ? stdio->pipe : null;
+            fds[i] = replacement->stdio == STDERR_FILENO ? stdio->error_pipe : stdio->pipe;
     }
     return fds;
 }

@@ -315,6 +315,7 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
         .tmpdir = restore->own.tmpdir,
         .claims = restore->own.claims >= 0 ? &restore->own.claims : NULL,
         .recorder = &restore->recorder.socket,
+        .owner = restore->request->owner,
         .view = restore->own.view,
         .begin = start_criu_in_supervisor,
         .context = restore,
@@ -375,13 +376,14 @@ static int find_restored_tree(struct restore *common, pid_t *ret_pid, pid_t *ret
 static void describe_restored_workload(struct tree_restore *restore)
 {
     const struct description *saved = restore->common.saved;
+    const enum stdio_kind output = restore->request->owner ? STDIO_INHERIT : STDIO_LOG;
 
     restore->workload = (struct workload){
         .name = text_copy(restore->name),
         .mode = restore->mode,
         .command = json_incref((json_t *)(uintptr_t)saved->command),
         .snapshot = text_copy(restore->common.reference),
-        .stdio = text_copy(stdio_name(saved->needs_terminal ? STDIO_PTY : STDIO_LOG)),
+        .stdio = text_copy(stdio_name(saved->needs_terminal ? STDIO_PTY : output)),
         .private_shm = has_own_shm(restore),
         .created_files = json_incref(
             json_object_get(snapshot_manifest(restore->common.snapshot), WORKLOAD_CREATED_FILES)),
@@ -450,7 +452,7 @@ static void keep_tree(struct restore *common)
                        "--name to choose another one [name-in-use]",
                        common->saved->name, restore->name);
     /* The program at the other end of a pipe was not part of the workload, and is missing now. */
-    if (common->saved->needs_pipe)
+    if (common->saved->needs_pipe && !restore->request->owner)
         reporter_notef(common->options->reporter,
                        "What '%s' writes to a pipe now goes to its log: `snapshotctl logs %s` "
                        "[pipe-outside]",

@@ -22,10 +22,7 @@
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
 #include "host/workload/stop.h"
-
-/* Signals that are passed to the workload. */
-static const int passed_signals[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,
-                                     SIGUSR1, SIGUSR2, SIGCONT, SIGWINCH};
+#include "programs/snapshotctl/signals.h"
 
 /* timeout(1) sends SIGTERM to its command and again to the group, so two at the same time are one
  * request. Ctrl-C is also a key of programs such as a Python shell, so only three in quick
@@ -90,11 +87,8 @@ static void print_new_output(int log)
 /* Returns a signalfd(2), so that signals can be awaited together with output. */
 static int catch_signals(void)
 {
-    sigset_t caught;
+    const sigset_t caught = signals_passed();
 
-    (void)sigemptyset(&caught);
-    for (size_t i = 0; i < sizeof passed_signals / sizeof passed_signals[0]; i++)
-        (void)sigaddset(&caught, passed_signals[i]);
     /* A signal that is not blocked takes its usual action instead of reaching the descriptor. */
     (void)sigprocmask(SIG_BLOCK, &caught, NULL);
     /* One may have arrived when the program ran already, but this function was not called yet. */
@@ -129,26 +123,9 @@ static bool end_is_forced(struct end_requests *requests, int number)
     return forced;
 }
 
-/* The kernel sends the signal of a key such as Ctrl-C to all processes of the foreground job. The
- * workload has a process group of its own, so its group gets such a signal here. A signal from
- * kill(2) is meant for one process only. If the command has ended, the root process forwards a
- * request to end to the remaining processes. */
-static void pass_signal(const struct workload *workload, const struct signalfd_siginfo *information)
-{
-    int number = (int)information->ssi_signo;
-    bool from_key = information->ssi_code == SI_KERNEL;
-
-    if (workload->main > 0 &&
-        ((from_key && kill(-workload->main, number) == 0) || kill(workload->main, number) == 0))
-        return;
-    if (workload->root > 0 && (number == SIGTERM || number == SIGINT))
-        (void)kill(workload->root, number);
-}
-
 static void handle_signal(int signals, const char *state, const struct workload *workload,
                           struct supervisor *supervisor, struct end_requests *requests)
 {
-    struct workload current = WORKLOAD_INIT;
     struct signalfd_siginfo information;
 
     if (read(signals, &information, sizeof information) != sizeof information)
@@ -157,11 +134,8 @@ static void handle_signal(int signals, const char *state, const struct workload 
         pass_terminal_size(supervisor);
     else if (end_is_forced(requests, (int)information.ssi_signo))
         (void)workload_stop(state, workload->name, 0, NULL);
-    /* The command may have ended long ago. Its pid may belong to another process by now, and is
-     * not in the current record then. */
-    else if (workload_load_living(state, workload->name, &current, NULL) == 0)
-        pass_signal(&current, &information);
-    workload_done(&current);
+    else
+        signal_pass(state, workload->name, &information);
 }
 
 /* The workload has written to the same files through descriptors of its own. If the offset stayed

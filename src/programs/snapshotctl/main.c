@@ -85,11 +85,19 @@ static int check_directory_name(const char *path, struct error *error)
                : error_set(error, "text-not-utf8", 0, "Can't use the directory %s", path);
 }
 
+/* `run --auto` starts its program in any case. */
+static bool needs_root(const struct invocation *invocation)
+{
+    return invocation->command->needs_root &&
+           !(invocation->command->handler == command_run && is_attached(invocation) &&
+             option_flag(invocation, "auto"));
+}
+
 static int call_handler(const struct invocation *invocation, struct error *error)
 {
     int r;
 
-    if (invocation->command->needs_root && geteuid() != 0)
+    if (needs_root(invocation) && geteuid() != 0)
         return error_set(error, "not-root", EPERM, "'%s' needs root", invocation->command->name);
     r = check_directory_name(invocation->root, error);
     if (r == 0)

@@ -1,13 +1,16 @@
 cli_dependencies = [basic, jansson, cc.find_library('m', required: false), proc, cuda, copy, snapshot,
-                    criu, workload, container, capture, restore, suspend, doctor, kube, loop, pods, keys]
+                    criu, workload, container, capture, restore, suspend, doctor, kube, kube_auto, loop, pods,
+                    keys]
 
 cli_lib = static_library('cli',
   'attach.c', 'capture-request.c', 'command.c', 'complete.c', 'complete-names.c', 'completion-script.c',
   'container-choice.c', 'container-engine.c', 'engine-choice.c',
   'exit-status.c', 'help.c', 'inspect-page.c', 'inspect-text.c',
   'invocation.c', 'keys-rewrap.c', 'manifest-view.c', 'output.c', 'progress-line.c', 'queued-stream.c', 'program-output.c',
-  'report.c', 'service.c',
+  'launch.c', 'report.c', 'service.c', 'signals.c',
   'suggest.c', 'value.c',
+  'auto/attempt.c', 'auto/foreground.c', 'auto/history.c', 'auto/identity.c', 'auto/outcome.c',
+  'auto/relay.c', 'auto/restore.c', 'auto/retention.c', 'auto/run.c', 'auto/save.c', 'auto/work.c',
   'definitions/checkpoint.c', 'definitions/cluster-pods.c', 'definitions/cluster-snapshots.c',
   'definitions/global.c', 'definitions/keys.c', 'definitions/machine.c', 'definitions/restore.c',
   'definitions/snapshot.c', 'definitions/workload.c',

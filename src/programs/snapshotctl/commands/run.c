@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -9,30 +8,14 @@
 #include "base/basic/json-build.h"
 #include "base/basic/secret.h"
 #include "base/basic/text.h"
-#include "host/records/suspensions.h"
 #include "host/workload/start.h"
 #include "programs/snapshotctl/attach.h"
+#include "programs/snapshotctl/auto/run.h"
 #include "programs/snapshotctl/engine-choice.h"
 #include "programs/snapshotctl/invocation.h"
-#include "programs/snapshotctl/output.h"
+#include "programs/snapshotctl/launch.h"
 
-enum { NAME_TRIES = 40, NOTE_MAXIMUM = 4096 };
-
-/* The default name: "/usr/bin/python3" gives "python3", or "python3-2" if that is in use. */
-static char *default_workload_name(const char *state, const char *program)
-{
-    const char *slash = strrchr(program, '/');
-    CLEANUP(free_ptr) char *stem = text_format("%.100s", slash ? slash + 1 : program);
-
-    for (char *c = stem; *c; c++) {
-        if (!strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-", *c))
-            *c = '-';
-    }
-    /* Like the id of a snapshot, a name must begin with a letter or digit. */
-    if (!*stem || strchr("._-", *stem))
-        return workload_free_name(state, "workload", NULL);
-    return workload_free_name(state, stem, NULL);
-}
+enum { NOTE_MAXIMUM = 4096 };
 
 static bool variable_is_set(const struct invocation *invocation, const char *name)
 {
@@ -47,35 +30,46 @@ static bool variable_is_set(const struct invocation *invocation, const char *nam
     return getenv(name) != NULL;
 }
 
-/* `*ret_profile` is a new reference, or NULL if the command is no known engine. */
-static int find_profile_of_command(const struct invocation *invocation, json_t **ret_profile,
-                                   struct error *error)
-{
-    json_auto_t *own = NULL, *command = json_array(), *lines = json_build("[O]", command);
+/* The engine that the command is, or that the options name. */
+struct run_engine {
+    json_t *command; /* in UTF-8 */
     struct engine_choice choice;
-    int r = engine_choice_read(invocation, &choice, &own, error);
+    json_t *own;     /* the profile of the user, or NULL */
+    json_t *profile; /* NULL: none applies */
+};
 
+static void run_engine_done(struct run_engine *engine)
+{
+    json_decref(engine->command);
+    json_decref(engine->own);
+    json_decref(engine->profile);
+}
+
+static int find_engine_of_command(const struct invocation *invocation, struct run_engine *engine,
+                                  struct error *error)
+{
+    json_auto_t *lines = NULL;
+    int r = engine_choice_read(invocation, &engine->choice, &engine->own, error);
+
+    engine->command = json_array();
     for (size_t i = 0; i < invocation->operand_count; i++) {
         CLEANUP(free_ptr) char *argument = text_to_utf8(invocation->operands[i]);
 
-        (void)json_array_append_new(command, json_string(argument));
+        (void)json_array_append_new(engine->command, json_string(argument));
     }
-    return r < 0 ? r : profile_find(&choice, lines, ret_profile, error);
+    lines = json_build("[O]", engine->command);
+    return r < 0 ? r : profile_find(&engine->choice, lines, &engine->profile, error);
 }
 
 /* Appends NAME=VALUE to `added` for each variable of the engine's profile that is not set. */
-static int add_engine_variables(const struct invocation *invocation, json_t *added,
-                                struct error *error)
+static void add_engine_variables(const struct invocation *invocation, const json_t *profile,
+                                 json_t *added)
 {
     CLEANUP(buffer_done) struct buffer shown = BUFFER_INIT(NOTE_MAXIMUM);
-    json_auto_t *profile = NULL, *variables = NULL;
+    json_auto_t *variables = profile ? json_deep_copy(profile_variables(profile)) : NULL;
     const char *name;
     json_t *value;
-    int r = find_profile_of_command(invocation, &profile, error);
 
-    if (r < 0 || !profile)
-        return r;
-    variables = json_deep_copy(profile_variables(profile));
     json_object_foreach(variables, name, value)
     {
         CLEANUP(free_ptr) char *assignment = text_format("%s=%s", name, json_string_value(value));
@@ -86,12 +80,11 @@ static int add_engine_variables(const struct invocation *invocation, json_t *add
         (void)buffer_printf(&shown, " ");
         (void)secret_hide(&shown, NULL, assignment);
     }
-    if (shown.data)
+    if (shown.data && (!option_flag(invocation, "auto") || invocation->verbose))
         reporter_notef(invocation->reporter,
                        "For a checkpoint, %s starts with%s. `--engine none` turns this off "
                        "[engine-variables]",
                        profile_name(profile), shown.data);
-    return 0;
 }
 
 static const char **environment_of(const struct invocation *invocation, const json_t *added)
@@ -123,39 +116,61 @@ static bool wants_gpu_library(const struct invocation *invocation)
            (text_equal(method, "auto") && access("/dev/nvidiactl", F_OK) == 0);
 }
 
-/* Without --name, another command may take the same free name first. */
-static int start_with_name(const struct invocation *invocation, struct workload_request *request,
-                           struct workload *ret_workload, struct supervisor *ret_supervisor,
-                           struct error *error)
+/* Returns all variables that the command gets, as a new array. */
+static json_t *list_all_variables(const struct workload_request *request)
 {
-    const char *given = option_text(invocation, "name");
-    int r = 0;
+    json_t *all = json_array();
 
-    for (int i = 0; i < NAME_TRIES; i++) {
-        CLEANUP(free_ptr)
-        char *name = given ? text_copy(given)
-                           : default_workload_name(invocation->root, invocation->operands[0]);
-
-        error_done(error);
-        request->name = name;
-        r = workload_start(request, ret_workload, ret_supervisor, error);
-        request->name = NULL;
-        if (r == 0 || given || !error_is(error, "workload-exists"))
-            break;
-    }
-    return r;
+    for (char **variable = environ; *variable; variable++)
+        (void)json_array_append_new(all, json_string_nocheck(*variable));
+    if (request->user)
+        workload_user_list_variables(request->user, all);
+    for (const char *const *variable = request->environment; *variable; variable++)
+        (void)json_array_append_new(all, json_string_nocheck(*variable));
+    return all;
 }
 
-static void announce_started(const struct invocation *invocation, const struct workload *workload,
-                             const char *log)
+/* `obstacle`: why the engine could not be found, or empty. */
+static int run_automatically(const struct invocation *invocation,
+                             const struct workload_request *workload,
+                             const struct run_engine *engine, struct error *obstacle,
+                             struct error *error)
 {
-    if (invocation->json && option_flag(invocation, "detach"))
-        print_json_object(stdout,
-                          json_build("{ss si ss ss}", "name", workload->name, "pid",
-                                     (int)workload->main, "log", log, "stdio", workload->stdio));
-    else if (option_flag(invocation, "detach"))
-        (void)printf("%s\n", workload->name);
-    (void)fflush(stdout);
+    json_auto_t *environment = list_all_variables(workload);
+    const struct auto_request request = {.invocation = invocation,
+                                         .workload = workload,
+                                         .command = engine->command,
+                                         .environment = environment,
+                                         .engine = engine->choice,
+                                         .profile = engine->profile};
+
+    if (workload->mode == WORKLOAD_HOST_PIDS || workload->stdio != STDIO_LOG)
+        return error_set(error, "usage", 0, "--auto can't be combined with --host-pids or --stdio");
+    if (!obstacle->code && json_array_size(json_object_get(engine->profile, "ready")) == 0)
+        (void)error_set(obstacle, "source-no-probe", 0,
+                        "The command is no known engine, and no --profile says when it is ready");
+    return auto_run(&request, obstacle, error);
+}
+
+static int run_plainly(const struct invocation *invocation, const struct workload_request *request,
+                       struct error *error)
+{
+    CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+    CLEANUP(supervisor_done) struct supervisor supervisor = SUPERVISOR_INIT;
+    CLEANUP(free_ptr) char *log = NULL;
+    const bool detaches = option_flag(invocation, "detach");
+    int r;
+
+    /* attach() passes on a signal that arrives during the start. */
+    if (!detaches)
+        interrupt_catch();
+    r = launch_workload(invocation, request, &workload, &supervisor, error);
+    if (r == 0 && detaches)
+        launch_announce(invocation, &workload);
+    if (r < 0 || detaches)
+        return r;
+    log = workload_path(invocation->root, workload.name, "log");
+    return attach(invocation->root, &workload, &supervisor, log, 0, error);
 }
 
 int command_run(const struct invocation *invocation, struct error *error)
@@ -163,7 +178,6 @@ int command_run(const struct invocation *invocation, struct error *error)
     json_auto_t *added = json_array();
     CLEANUP(free_ptr) const char **environment = NULL;
     CLEANUP(free_ptr) const char **command = command_of(invocation);
-    CLEANUP(free_ptr) char *log = NULL;
     struct workload_request request = {
         .state = invocation->root,
         .command = command,
@@ -175,35 +189,26 @@ int command_run(const struct invocation *invocation, struct error *error)
         .allow_io_uring = option_flag(invocation, "allow-io-uring"),
     };
     CLEANUP(workload_user_done) struct workload_user user = WORKLOAD_USER_INIT;
-    struct workload workload = WORKLOAD_INIT;
-    struct supervisor supervisor = SUPERVISOR_INIT;
-    int r = add_engine_variables(invocation, added, error);
+    CLEANUP(run_engine_done) struct run_engine engine = {0};
+    CLEANUP(error_done) struct error obstacle = ERROR_INIT;
+    const bool is_automatic = option_flag(invocation, "auto");
+    int r = find_engine_of_command(invocation, &engine, is_automatic ? &obstacle : error);
 
+    if (r < 0 && !is_automatic)
+        return r;
+    add_engine_variables(invocation, engine.profile, added);
     environment = environment_of(invocation, added);
     request.environment = environment;
-    if (r == 0 && option_text(invocation, "user")) {
+    if (option_text(invocation, "user")) {
         r = workload_user_find(option_text(invocation, "user"), &user, error);
+        if (r < 0)
+            return r;
         request.user = &user;
     }
-    if (r < 0)
-        return r;
     (void)stdio_parse(option_text(invocation, "stdio"), &request.stdio);
     /* These need the mount and IPC namespaces that come with the pid namespace. */
     if (request.mode == WORKLOAD_HOST_PIDS)
         request.private_shm = request.own_ipc = false;
-    /* A new workload could get the process id of one that was suspended and has ended since. */
-    suspensions_forget_ended(invocation->root);
-    /* attach() passes on a signal that arrives during the start. */
-    if (!option_flag(invocation, "detach"))
-        interrupt_catch();
-    r = start_with_name(invocation, &request, &workload, &supervisor, error);
-    if (r < 0)
-        return r;
-    log = workload_path(invocation->root, workload.name, "log");
-    announce_started(invocation, &workload, log);
-    if (!option_flag(invocation, "detach"))
-        r = attach(invocation->root, &workload, &supervisor, log, 0, error);
-    supervisor_done(&supervisor);
-    workload_done(&workload);
-    return r;
+    return is_automatic ? run_automatically(invocation, &request, &engine, &obstacle, error)
+                        : run_plainly(invocation, &request, error);
 }

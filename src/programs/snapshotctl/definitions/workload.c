@@ -4,6 +4,18 @@
 #include "programs/snapshotctl/command.h"
 
 static const struct option_definition run_options[] = {
+    {.name = "auto",
+     .type = VALUE_FLAG,
+     .help = "Restore a snapshot of this command, or else start it and save one",
+     .more =
+         "The program is saved when it is ready, before it has clients, and then serves. Its "
+         "port is closed until then, and for a copy until that has passed its canary. One line "
+         "on standard error says which way was taken, and why. If Stasis fails, the program "
+         "starts all the same, also without root. It writes to the standard output and error of "
+         "this command, and is killed with it. With --detach, this command returns when the "
+         "program serves. A program that is no known engine needs --profile. "
+         "docs/one-flag.md has the rules.",
+     .example = "snapshotctl run --auto -- vllm serve Qwen/Qwen3-0.6B"},
     {.name = "name",
      .letter = 'n',
      .value = "NAME",
@@ -64,7 +76,8 @@ static const struct option_definition run_options[] = {
      .type = VALUE_TEXT,
      .completion = COMPLETE_FILE,
      .help = "Take these variables from a profile of your own, in YAML or JSON",
-     .more = "Pass the same file to `snapshotctl checkpoint`.",
+     .more = "With --auto, the profile also says when the program is ready. Otherwise pass the "
+             "same file to `snapshotctl checkpoint`.",
      .example = "snapshotctl run --profile hooks.yaml -- python3 serve.py"},
     {.name = "gpu-memory",
      .value = "METHOD",
@@ -110,6 +123,8 @@ static const struct option_definition run_options[] = {
 };
 
 static const struct example run_examples[] = {
+    {"snapshotctl run --auto -- vllm serve Qwen/Qwen3-0.6B",
+     "Start a server from its snapshot, or make one for the next start."},
     {"snapshotctl run --name llama --detach -- python3 serve.py --port 8000",
      "Start a server in the background."},
     {"snapshotctl run -- ./train", "Run a program, wait for it, and exit with its exit status."},

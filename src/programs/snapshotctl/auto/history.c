@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/snapshotctl/auto/history.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/file.h"
+#include "base/basic/json-build.h"
+#include "base/basic/json-member.h"
+#include "base/basic/name-list.h"
+#include "base/basic/text.h"
+
+enum {
+    HISTORY_MAXIMUM = 4 << 20,
+    DIFFERENCES_SHOWN = 3,
+    /* for a history without any attempt: one is left by each start of a command that varies */
+    KEEP_EMPTY_SECONDS = 24 * 3600,
+};
+
+static int open_histories(const char *state)
+{
+    CLEANUP(free_ptr) char *path = text_format("%s/.auto", state);
+    int r = directory_create_all(path, 0700);
+
+    if (r == 0 && (r = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
+        return -errno;
+    return r;
+}
+
+/* Returns a new reference, or NULL. */
+static json_t *load_history(int directory, const char *name)
+{
+    CLEANUP(free_ptr) char *text = NULL;
+
+    return file_read_regular(directory, name, HISTORY_MAXIMUM, &text, NULL) < 0
+               ? NULL
+               : json_loads(text, 0, NULL);
+}
+
+static int64_t history_number(const json_t *json, const char *name, int64_t maximum)
+{
+    const json_int_t number = json_integer_value(json_object_get(json, name));
+
+    return number < 0 || number > maximum ? 0 : number;
+}
+
+static struct history history_of_json(const json_t *json)
+{
+    return (struct history){
+        .known = json_is_object(json),
+        .version = (uint64_t)history_number(json, "version", INT64_MAX),
+        .saved = history_number(json, "saved", UINT32_MAX),
+        .restored = json_is_true(json_object_get(json, "restored")),
+        .outdated = json_is_true(json_object_get(json, "outdated")),
+        .faults = (unsigned)history_number(json, "faults", AUTO_FAULTS),
+        .failures = (unsigned)history_number(json, "failures", INT32_MAX),
+        .retry = history_number(json, "retry", UINT32_MAX),
+        .cold_seconds = (unsigned)history_number(json, "cold_seconds", INT32_MAX),
+        .reason =
+            auto_problem_of(json_member_text(json, "code"), json_member_text(json, "message"))};
+}
+
+struct history history_read(const char *state, const char *id)
+{
+    CLEANUP(close_fd) int directory = open_histories(state);
+    CLEANUP(free_ptr) char *name = text_format("%s.json", id);
+    json_auto_t *json = directory < 0 ? NULL : load_history(directory, name);
+
+    return history_of_json(json);
+}
+
+void history_write(const char *state, const struct auto_identity *identity,
+                   const struct history *history)
+{
+    CLEANUP(close_fd) int directory = open_histories(state);
+    CLEANUP(free_ptr) char *name = text_format("%s.json", identity->id);
+    json_auto_t *json = json_build(
+        "{sI sI sb sb si si sI si ss ss sO}", "version", (json_int_t)history->version, "saved",
+        (json_int_t)history->saved, "restored", (int)history->restored, "outdated",
+        (int)history->outdated, "faults", (int)history->faults, "failures", (int)history->failures,
+        "retry", (json_int_t)history->retry, "cold_seconds", (int)history->cold_seconds, "code",
+        history->reason.code, "message", history->reason.message, "parts", identity->parts);
+    CLEANUP(free_ptr) char *text = json_dumps(json, JSON_INDENT(2));
+
+    if (directory >= 0 && text)
+        (void)file_write_ordered(directory, name, text, strlen(text));
+}
+
+static char *describe_differences(const char *file, const json_t *names)
+{
+    const size_t count = json_array_size(names);
+    char *text = text_format("%.*s differs in ", (int)(strlen(file) - strlen(".json")), file);
+
+    for (size_t i = 0; i < count && i <= DIFFERENCES_SHOWN; i++) {
+        CLEANUP(free_ptr) char *before = text;
+        const char *joint = i == 0 ? "" : i + 1 == count ? " and " : ", ";
+
+        text =
+            i == DIFFERENCES_SHOWN && i + 1 < count
+                ? text_format("%s and %zu more", before, count - i)
+                : text_format("%s%s%s", before, joint, json_string_value(json_array_get(names, i)));
+    }
+    return text;
+}
+
+static bool remove_if_old(int directory, const char *name, const struct history *history)
+{
+    const bool is_empty = history->known && history->version == 0 && history->failures == 0;
+    struct stat st;
+
+    return fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+           time(NULL) - st.st_mtime > (is_empty ? KEEP_EMPTY_SECONDS : AUTO_KEEP_IDLE_SECONDS) &&
+           unlinkat(directory, name, 0) == 0;
+}
+
+struct history_siblings history_read_siblings(const char *state,
+                                              const struct auto_identity *identity)
+{
+    CLEANUP(close_fd) int directory = open_histories(state);
+    CLEANUP(name_list_done) struct name_list files = NAME_LIST_INIT;
+    struct history_siblings siblings = {0};
+    size_t fewest = SIZE_MAX;
+
+    if (directory < 0 || name_list_read(directory, &files) < 0)
+        return siblings;
+    for (size_t i = 0; i < files.count; i++) {
+        const char *file = files.names[i];
+        json_auto_t *json = text_ends_with(file, ".json") ? load_history(directory, file) : NULL;
+        json_t *parts = json_object_get(json, "parts");
+        const struct history other = history_of_json(json);
+        json_auto_t *names = NULL;
+
+        if (text_starts_with(file, identity->id) || remove_if_old(directory, file, &other) ||
+            other.version == 0 || !parts_share_program(parts, identity->parts))
+            continue;
+        siblings.lone += !other.restored && parts_share_command(parts, identity->parts);
+        names = parts_compare(identity->parts, parts);
+        if (json_array_size(names) == 0 || json_array_size(names) >= fewest)
+            continue;
+        fewest = json_array_size(names);
+        free(siblings.differences);
+        siblings.differences = describe_differences(file, names);
+    }
+    return siblings;
+}
+
+int history_open_lock(const char *state, const char *id)
+{
+    CLEANUP(close_fd) int directory = open_histories(state);
+    CLEANUP(free_ptr) char *name = text_format("%s.lock", id);
+
+    return directory < 0 ? directory : file_open_beneath(directory, name, O_RDONLY | O_CREAT, 0600);
+}
+
+static void history_set_version(struct history *history, uint64_t version)
+{
+    history->version = version;
+    history->saved = 0;
+    history->restored = history->outdated = false;
+    history->faults = 0;
+}
+
+static void history_back_off(struct history *history, const struct error *failure, int64_t from)
+{
+    history->failures = auto_count_failure(history->failures, failure->code);
+    history->retry = from + auto_backoff_seconds(history->failures);
+    history->reason = auto_problem_of(failure->code, failure->message);
+}
+
+void history_note_restore(struct history *history, uint64_t version)
+{
+    *history = (struct history){.version = version,
+                                .saved = version == history->version ? history->saved : 0,
+                                .restored = true,
+                                .cold_seconds = history->cold_seconds};
+}
+
+void history_note_save(struct history *history, uint64_t version, unsigned cold_seconds,
+                       int64_t now)
+{
+    history_set_version(history, version);
+    history->saved = now;
+    history->cold_seconds = cold_seconds;
+    history->retry = 0;
+}
+
+void history_note_failed_save(struct history *history, const struct error *failure, int64_t now)
+{
+    history_back_off(history, failure, now);
+}
+
+bool history_note_failed_restore(struct history *history, uint64_t version,
+                                 const struct error *failure, int64_t now)
+{
+    if (version > 0 && version != history->version)
+        history_set_version(history, version);
+    if (is_outdated_snapshot(failure->code)) {
+        /* The pause counts from the save. So it delays nothing if a file changes every day. */
+        if (history->version > 0 && !history->restored && !history->outdated)
+            history_back_off(history, failure, history->saved ? history->saved : now);
+        history->outdated = true;
+        return true;
+    }
+    /* A restore that has crashed may do so again. No other node takes its place here. */
+    if (version == 0 ||
+        !(is_fault_of_snapshot(failure->code) || error_is(failure, "operation-lost")))
+        return false;
+    if (history->faults < AUTO_FAULTS && ++history->faults == AUTO_FAULTS)
+        history_back_off(history, failure, now);
+    return history->faults == AUTO_FAULTS;
+}
+
+int history_check_save(const struct history *history, const struct history_siblings *siblings,
+                       int64_t now, struct error *error)
+{
+    CLEANUP(free_ptr) char *date = clock_format_date((time_t)history->retry);
+
+    /* A date too far ahead is from a clock that was wrong. */
+    if (now < history->retry && history->retry - now <= auto_backoff_seconds(history->failures))
+        return error_set(error, "auto-backoff", 0,
+                         "The next attempt is after %s, because the last ones have failed: %s (%s)",
+                         date, history->reason.message, history->reason.code);
+    if (!history->known && siblings->lone >= AUTO_LONE_TEMPLATES)
+        return error_set(error, "auto-templates-differ", 0,
+                         "This command has had %u snapshots that no start could use. It is saved "
+                         "when it starts in the same way again",
+                         siblings->lone);
+    return 0;
+}

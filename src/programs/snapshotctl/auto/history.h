@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What this machine has learned about the snapshots of one id, in <state>/.auto/ID.json. It is what
+ * an AutoSnapshot is for the label, and follows the same rules (kube/auto/rules.h). It only decides
+ * whether an attempt is worth its time, so a file that is missing, damaged or can't be written does
+ * no harm.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/basic/error.h"
+#include "kube/auto/messages.h"
+#include "programs/snapshotctl/auto/identity.h"
+
+/* Dates are in seconds since 1970. May be zeroed. */
+struct history {
+    bool known;       /* the id was started before */
+    uint64_t version; /* that was last saved or tried; 0: none */
+    int64_t saved;    /* when this machine has saved that version; 0: another one has */
+    bool restored, outdated;
+    unsigned faults;   /* failed restores of that version in a row */
+    unsigned failures; /* saves in a row that have failed or were of no use */
+    int64_t retry;     /* no save before this date */
+    unsigned cold_seconds;
+    struct auto_problem reason; /* of the last fault or failure */
+};
+
+/* Reads the history of an id. */
+struct history history_read(const char *state, const char *id);
+void history_write(const char *state, const struct auto_identity *identity,
+                   const struct history *history);
+
+/* What the histories of other ids with the same program show. */
+struct history_siblings {
+    char *differences; /* to the most similar one with a snapshot, as a sentence; or NULL */
+    unsigned lone;     /* those with the same arguments that were saved, but never restored */
+};
+
+/* Also removes old histories. The caller frees `differences`. */
+struct history_siblings history_read_siblings(const char *state,
+                                              const struct auto_identity *identity);
+
+/* Opens a file that is locked (flock(2)) while the id is saved. Returns it, or a negative errno. */
+int history_open_lock(const char *state, const char *id);
+
+/* The remaining functions are pure. */
+void history_note_restore(struct history *history, uint64_t version);
+void history_note_save(struct history *history, uint64_t version, unsigned cold_seconds,
+                       int64_t now);
+void history_note_failed_save(struct history *history, const struct error *failure, int64_t now);
+
+/* `version`: 0 if none was found. Returns whether a new version would help. */
+bool history_note_failed_restore(struct history *history, uint64_t version,
+                                 const struct error *failure, int64_t now);
+
+/* Checks that a save is worth a try. "auto-backoff", "auto-templates-differ" */
+int history_check_save(const struct history *history, const struct history_siblings *siblings,
+                       int64_t now, struct error *error);

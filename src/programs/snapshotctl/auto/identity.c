@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/snapshotctl/auto/identity.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/json-build.h"
+#include "base/basic/pattern.h"
+#include "base/basic/text.h"
+#include "data/copy/sha256.h"
+#include "host/gpu/driver/driver.h"
+#include "kube/auto/node-class.h"
+#include "programs/snapshotctl/launch.h"
+
+#define PART_PROGRAM "the program"
+#define PART_ARGUMENTS "the arguments"
+
+#define DIGITS_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+#define DIGITS_8 DIGITS_4 DIGITS_4
+
+/* The copy keeps the values of its source. docs/one-flag.md names these groups. */
+static bool variable_differs_by_design(const char *name)
+{
+    static const char *const names[] = {
+        /* shells and their prompts */
+        "_", "SHLVL", "PWD", "OLDPWD", "PS1", "PROMPT_COMMAND", "HIST*", "LS_COLORS", "STARSHIP_*",
+        "ATUIN_*", "MAKEFLAGS", "MAKELEVEL", "MAKE_TERM*", "MFLAGS",
+        /* terminals and editors */
+        "TERM", "TERM_*", "TERMCAP", "TERMINATOR_*", "COLORTERM", "COLORFGBG", "COLUMNS", "LINES",
+        "GPG_TTY", "TMUX*", "STY", "WINDOW", "WINDOWID", "ZELLIJ*", "ALACRITTY_*", "GHOSTTY_*",
+        "GNOME_TERMINAL_*", "ITERM_*", "KITTY_*", "KONSOLE_*", "LC_TERMINAL*", "VTE_VERSION",
+        "WEZTERM_*", "WT_*", "VSCODE_*", "GIT_ASKPASS", "BROWSER",
+        /* logins and desktops */
+        "SSH_*", "SUDO_*", "MAIL", "MOTD_SHOWN", "DISPLAY", "WAYLAND_DISPLAY", "XAUTHORITY",
+        "XDG_SESSION_*", "XDG_SEAT*", "XDG_VTNR", "DBUS_SESSION_BUS_ADDRESS", "SESSION_MANAGER",
+        "KRB5CCNAME", "WSL_INTEROP",
+        /* systemd and Docker */
+        "INVOCATION_ID", "JOURNAL_STREAM", "SYSTEMD_EXEC_PID", "MANAGERPID*", "MAINPID*",
+        "NOTIFY_SOCKET", "WATCHDOG_PID", "MEMORY_PRESSURE_*", "TRIGGER_*", "HOSTNAME",
+        /* Stasis, and the credentials of its stores */
+        "STASIS_*", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",
+        "AWS_CREDENTIAL_EXPIRATION", "AWS_CONTAINER_*", "AZURE_STORAGE_KEY",
+        "AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_CONNECTION_STRING", NULL};
+
+    /* The library in the workload reads these. */
+    return !text_starts_with(name, "STASIS_GPU_") && pattern_matches_any(name, names);
+}
+
+static struct sha256_hex digest_value(const json_t *value)
+{
+    CLEANUP(free_ptr)
+    char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
+    const struct sha256 digest = sha256_of(text, strlen(text));
+
+    return sha256_to_hex(&digest);
+}
+
+/* Takes the reference. */
+static void add_digest(json_t *parts, const char *name, json_t *value)
+{
+    CLEANUP(free_ptr) char *key = text_to_utf8(name);
+
+    (void)json_object_set_new(parts, key, json_string(digest_value(value).text));
+    json_decref(value);
+}
+
+/* Returns the value that a variable has in the end, or NULL. */
+static const char *add_variable_digests(json_t *parts, const json_t *environment,
+                                        const char *wanted)
+{
+    const char *found = NULL;
+
+    for (size_t i = 0; i < json_array_size(environment); i++) {
+        const char *assignment = json_string_value(json_array_get(environment, i));
+        const int length = (int)strcspn(assignment, "=");
+        CLEANUP(free_ptr) char *name = text_format("%.*s", length, assignment);
+        CLEANUP(free_ptr) char *part = text_format("the variable %s", name);
+
+        if (!variable_differs_by_design(name))
+            add_digest(parts, part, json_build_name(assignment));
+        if (assignment[length] && text_equal(name, wanted))
+            found = assignment + length + 1;
+    }
+    return found;
+}
+
+/* A link that now leads to another release is no change of a file, so its target is in the id. */
+static char *resolve_program(const char *program, const char *path, const char *folder)
+{
+    CLEANUP(free_ptr)
+    char *list = text_copy(strchr(program, '/') ? "" : path ? path : "/bin:/usr/bin");
+
+    for (char *rest = list, *one; (one = strsep(&rest, ":"));) {
+        CLEANUP(free_ptr)
+        char *name = *one ? text_format("%s/%s", one, program) : text_copy(program);
+        CLEANUP(free_ptr) char *whole = text_format("%s/%s", *name == '/' ? "" : folder, name);
+        char *real = access(whole, X_OK) == 0 ? realpath(whole, NULL) : NULL;
+
+        if (real)
+            return real;
+    }
+    return text_copy(program);
+}
+
+static json_t *describe_user(const struct workload_user *user)
+{
+    json_t *ids = json_build("[II]", (json_int_t)(user ? user->credentials.users[0] : getuid()),
+                             (json_int_t)(user ? user->credentials.groups[0] : getgid()));
+
+    for (size_t i = 0; user && i < user->credentials.more_group_count; i++)
+        (void)json_array_append_new(ids, json_integer(user->credentials.more_groups[i]));
+    return ids;
+}
+
+static json_t *describe_template(const struct auto_request *request)
+{
+    const struct workload_request *workload = request->workload;
+    CLEANUP(free_ptr) char *real = realpath(workload->directory ? workload->directory : ".", NULL);
+    const char *folder = real ? real : "";
+    json_t *parts = json_object(), *arguments = json_array();
+    const char *path = add_variable_digests(parts, request->environment, "PATH");
+    CLEANUP(free_ptr) char *program = resolve_program(workload->command[0], path, folder);
+
+    for (const char *const *argument = workload->command; *argument; argument++)
+        (void)json_array_append_new(arguments, json_build_name(*argument));
+    add_digest(parts, PART_PROGRAM, json_build_name(program));
+    add_digest(parts, PART_ARGUMENTS, arguments);
+    add_digest(parts, "the folder", json_build_name(folder));
+    add_digest(parts, "the user", describe_user(workload->user));
+    add_digest(parts, "the profile",
+               json_build("[sO?]", request->engine.name, request->engine.profile));
+    add_digest(parts, "the options of run",
+               json_build("[bbbbb]", (int)workload->private_shm, (int)workload->own_ipc,
+                          (int)workload->preload_gpu_library, (int)workload->allow_io_uring,
+                          (int)option_flag(request->invocation, "detach")));
+    return parts;
+}
+
+struct auto_identity auto_identity_read(const struct auto_request *request)
+{
+    CLEANUP(free_ptr) char *driver = cuda_kernel_module_version();
+    CLEANUP(free_ptr) char *stem = launch_name_of(request->workload->command[0]);
+    const uint32_t class = node_class_read("", driver).with_gpus.digest;
+    struct auto_identity identity = {.parts = describe_template(request)};
+
+    identity.id =
+        text_format("auto-%.24s-%.16s-%08" PRIx32, stem, digest_value(identity.parts).text, class);
+    add_digest(identity.parts, "the GPU, its driver or the processor", json_integer(class));
+    return identity;
+}
+
+void auto_identity_done(struct auto_identity *identity)
+{
+    free(identity->id);
+    json_decref(identity->parts);
+}
+
+bool is_id_of_command(const char *id)
+{
+    return fnmatch("auto-?*-" DIGITS_8 DIGITS_8 "-" DIGITS_8, id, 0) == 0;
+}
+
+static bool parts_share(const json_t *a, const json_t *b, const char *name)
+{
+    return json_equal(json_object_get(a, name), json_object_get(b, name));
+}
+
+bool parts_share_program(const json_t *a, const json_t *b)
+{
+    return parts_share(a, b, PART_PROGRAM);
+}
+
+bool parts_share_command(const json_t *a, const json_t *b)
+{
+    return parts_share_program(a, b) && parts_share(a, b, PART_ARGUMENTS);
+}
+
+json_t *parts_compare(json_t *a, json_t *b)
+{
+    json_auto_t *all = json_copy(a);
+    json_t *names = json_array();
+
+    (void)json_object_update(all, b);
+    for (void *at = json_object_iter(all); at; at = json_object_iter_next(all, at)) {
+        if (!parts_share(a, b, json_object_iter_key(at)))
+            (void)json_array_append_new(names, json_string(json_object_iter_key(at)));
+    }
+    return names;
+}

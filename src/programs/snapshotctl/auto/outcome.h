@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The one line that says which way `snapshotctl run --auto` has taken, and why not the other. */
+#pragma once
+
+#include <jansson.h>
+#include <stdint.h>
+
+#include "base/basic/error.h"
+
+/* May be zeroed. */
+struct auto_outcome {
+    const char *id;
+    uint64_t version;          /* that was restored or saved; 0: neither */
+    struct error not_restored; /* empty: it was restored */
+    struct error not_saved;    /* empty also if `not_restored` is the reason */
+    double seconds;            /* until the program was left to its clients */
+    unsigned cold_seconds;     /* for a restore; 0: not known */
+    uint64_t bytes;            /* of a save */
+    unsigned displaced;        /* ids that the quota has cost */
+    json_t *notes;
+};
+
+/* With `verbose`, each note has a further line. Otherwise the line has their codes. There is no
+ * line break at the end. The caller frees the text. */
+char *auto_outcome_format(const struct auto_outcome *outcome, bool verbose);
+
+void auto_outcome_done(struct auto_outcome *outcome);

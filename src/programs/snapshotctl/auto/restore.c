@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The attempt to restore. */
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/file.h>
+
+#include "base/basic/clock.h"
+#include "base/basic/interrupt.h"
+#include "base/basic/json-build.h"
+#include "host/criu/find.h"
+#include "operations/restore/restore.h"
+#include "programs/snapshotctl/auto/retention.h"
+#include "programs/snapshotctl/auto/work.h"
+
+enum { LOOK_MSEC = 20, RESTORE_SECONDS = 600, CRIU_LOG_LEVEL = 2 };
+
+/* Without these, a save would fail only when the program is ready. */
+static int check_machine_can_save(const struct store *store, struct error *error)
+{
+    struct criu_installation criu;
+    int r = criu_find(&criu, error);
+
+    if (r < 0)
+        return r;
+    criu_installation_done(&criu);
+    return store_check_keys(store, error);
+}
+
+static int await_running_save(const struct auto_work *work, struct error *error)
+{
+    CLEANUP(close_fd) int lock = history_open_lock(work->request->invocation->root, work->id);
+    const uint64_t begun = clock_now_usec();
+    int r = 0;
+
+    while (r == 0 && lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK &&
+           clock_seconds_since(begun) < AUTO_WAIT_SECONDS) {
+        clock_sleep_msec(LOOK_MSEC);
+        r = interrupt_check(error);
+    }
+    return r;
+}
+
+static int admit_copy(void *child, const json_t *recipe, struct error *error)
+{
+    return attempt_close_gate(child, recipe, error);
+}
+
+static int restore_version(struct attempt_child *child, struct store *store, uint64_t version,
+                           struct error *error)
+{
+    const struct auto_work *work = child->context;
+    const struct invocation *invocation = work->request->invocation;
+    CLEANUP(free_ptr) char *reference = text_format("%s@%" PRIu64, work->id, version);
+    const struct restore_request request = {
+        .options = {.store = store,
+                    .state = invocation->root,
+                    .reference = reference,
+                    .timeout_seconds = RESTORE_SECONDS,
+                    .log_level = CRIU_LOG_LEVEL,
+                    .hooks = {.arguments = work->request->command,
+                              .environment = work->request->environment,
+                              .admit = admit_copy,
+                              .context = child},
+                    .reporter = &child->reporter},
+        .name = option_text(invocation, "name"),
+        /* The source has continued, and written more to the logs that it had open. */
+        .append_output = true,
+        .owner = work->owner};
+    CLEANUP(restore_result_done) struct restore_result result = {0};
+    CLEANUP(supervisor_done) struct supervisor supervisor = SUPERVISOR_INIT;
+    int r = restore_run(&request, &result, &supervisor, error);
+
+    if (r == 0)
+        attempt_send_values(child, json_build("{ss si}", "name", result.workload.name, "supervisor",
+                                              (int)supervisor.pid));
+    return r;
+}
+
+static int restore_newest(struct attempt_child *child, struct store *store, struct error *error)
+{
+    const struct auto_work *work = child->context;
+    const struct history *history = work->history;
+    uint64_t version = 0;
+    int r = await_running_save(work, error);
+
+    if (r == 0)
+        r = auto_work_find_newest(work, store, &version, error);
+    if (r == 0 && version == 0)
+        r = check_machine_can_save(store, error);
+    if (r < 0)
+        return r;
+    if (version == 0)
+        return error_set(error, "snapshot-missing", ENOENT, "There is no snapshot of this command");
+    attempt_send_values(child, json_build("{sI}", "version", (json_int_t)version));
+    if (version == history->version && history->faults == AUTO_FAULTS)
+        return error_set(error, "auto-backoff", 0,
+                         "The last %d restores of version %" PRIu64 " have failed", AUTO_FAULTS,
+                         version);
+    return restore_version(child, store, version, error);
+}
+
+void auto_restore(struct attempt_child *child)
+{
+    const struct auto_work *work = child->context;
+    CLEANUP(error_done) struct error failure = ERROR_INIT;
+    CLEANUP(free_store) struct store *store = NULL;
+    int r = auto_work_open_store(work, &store, NULL, &failure);
+
+    if (r == 0)
+        r = restore_newest(child, store, &failure);
+    attempt_send_end(child, &failure);
+    if (r < 0)
+        return;
+    store_limit_wait(store, STORE_GLANCE_SECONDS);
+    auto_retention_mark_used(store, work->id);
+}

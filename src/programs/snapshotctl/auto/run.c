@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "programs/snapshotctl/auto/run.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/basic/child.h"
+#include "base/basic/clock.h"
+#include "base/basic/json-member.h"
+#include "host/workload/stop.h"
+#include "programs/snapshotctl/auto/outcome.h"
+#include "programs/snapshotctl/auto/work.h"
+#include "programs/snapshotctl/launch.h"
+
+struct auto_start {
+    const struct auto_request *request;
+    const char *state;
+    uint64_t begun_usec;
+    struct auto_identity identity;
+    struct history history;
+    struct foreground foreground;
+    struct port_gate gate;
+    struct auto_outcome outcome;
+    struct auto_work work;
+};
+
+static void auto_start_done(struct auto_start *start)
+{
+    port_gate_open(&start->gate);
+    auto_outcome_done(&start->outcome);
+    auto_identity_done(&start->identity);
+}
+
+static void start_attempt(struct auto_start *start, struct attempt *attempt, unsigned flags,
+                          attempt_function *function)
+{
+    attempt->foreground = &start->foreground;
+    attempt->gate = &start->gate;
+    attempt->notes = start->outcome.notes;
+    attempt_start(attempt, flags, function, &start->work);
+}
+
+static uint64_t attempt_number(const struct attempt *attempt, const char *name)
+{
+    return (uint64_t)json_integer_value(json_object_get(attempt->values, name));
+}
+
+static void release_to_clients(struct auto_start *start)
+{
+    port_gate_open(&start->gate);
+    start->outcome.seconds = clock_seconds_since(start->begun_usec);
+}
+
+static void print_outcome(struct auto_start *start)
+{
+    CLEANUP(free_ptr)
+    char *line = auto_outcome_format(&start->outcome, start->request->invocation->verbose);
+
+    relay_print(&start->foreground.errors, line);
+}
+
+/* Without this, the line would not help a user whose command differs each time. */
+static void explain_missing_snapshot(struct error *reason, const struct history_siblings *siblings)
+{
+    CLEANUP(free_ptr) char *message = text_copy(reason->message);
+
+    if (siblings->differences)
+        (void)error_set(reason, reason->code, 0, "%s; %s", message, siblings->differences);
+}
+
+/* After a failed restore. `version`: 0 if there was none. */
+static bool is_worth_saving(struct auto_start *start, uint64_t version)
+{
+    struct auto_outcome *outcome = &start->outcome;
+    struct history_siblings siblings = history_read_siblings(start->state, &start->identity);
+    const int64_t now = time(NULL);
+    const bool is_new = start->history.version == 0;
+    bool saves = history_note_failed_restore(&start->history, version, &outcome->not_restored, now);
+
+    if (saves && version == 0 && is_new)
+        explain_missing_snapshot(&outcome->not_restored, &siblings);
+    saves = saves && history_check_save(&start->history, &siblings, now, &outcome->not_saved) == 0;
+    free(siblings.differences);
+    history_write(start->state, &start->identity, &start->history);
+    start->work.replaced = version;
+    start->work.shares_nothing = is_tainted_snapshot(outcome->not_restored.code);
+    return saves;
+}
+
+/* Returns whether the program runs. Otherwise `*ret_saves` says whether its cold start is saved. */
+static bool try_restore(struct auto_start *start, bool *ret_saves)
+{
+    CLEANUP(attempt_done) struct attempt attempt = ATTEMPT_INIT;
+    struct auto_outcome *outcome = &start->outcome;
+    const char *name;
+
+    start_attempt(start, &attempt, CHILD_DIES_WITH_PARENT, auto_restore);
+    attempt_await_result(&attempt);
+    name = json_member_text(attempt.values, "name");
+    if (!*name) {
+        attempt_await_exit(&attempt);
+        error_move(&outcome->not_restored, &attempt.failure);
+        (void)json_array_clear(outcome->notes);
+        *ret_saves = !start->foreground.ending &&
+                     is_worth_saving(start, attempt_number(&attempt, "version"));
+        return false;
+    }
+    release_to_clients(start);
+    foreground_follow(&start->foreground, name, (pid_t)attempt_number(&attempt, "supervisor"));
+    outcome->version = attempt_number(&attempt, "version");
+    outcome->cold_seconds = start->history.cold_seconds;
+    print_outcome(start);
+    history_note_restore(&start->history, outcome->version);
+    history_write(start->state, &start->identity, &start->history);
+    attempt_await_exit(&attempt);
+    return true;
+}
+
+static int start_cold(struct auto_start *start, struct error *error)
+{
+    struct workload_request request = *start->request->workload;
+    CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+    CLEANUP(supervisor_done) struct supervisor supervisor = SUPERVISOR_INIT;
+    struct timespec now;
+    int r;
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    start->work.started_usec = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    request.owner = start->work.owner;
+    r = launch_workload(start->request->invocation, &request, &workload, &supervisor, error);
+    if (r < 0)
+        return r;
+    foreground_follow(&start->foreground, workload.name, supervisor.pid);
+    start->work.name = start->foreground.name;
+    start->work.root = workload.root;
+    return 0;
+}
+
+/* A program may listen within milliseconds. The attempt corrects the port if a script changes it,
+ * and reports a port that is not known. */
+static int close_gate_before_start(struct auto_start *start, struct error *error)
+{
+    const struct auto_request *request = start->request;
+    const struct hook_target target = {.arguments = request->command,
+                                       .environment = request->environment};
+    json_auto_t *recipe = profile_recipe(request->profile, &target, true);
+    uint16_t port = 0;
+
+    (void)recipe_client_port(recipe, &port, NULL);
+    return port > 0 ? port_gate_close(&start->gate, port, error) : 0;
+}
+
+/* A failure that has cost no time, or that is the program's own, is no reason to back off. */
+static bool failure_counts(const struct auto_start *start, const struct attempt *attempt)
+{
+    static const char *const others[] = {"auto-other-source", "workload-ended", "process-gone",
+                                         "interrupted", NULL};
+
+    return !start->foreground.ending &&
+           (attempt->stage == ATTEMPT_PREPARED ||
+            (attempt->stage != ATTEMPT_BEGUN && !error_is_one_of(&attempt->failure, others)));
+}
+
+static void record_save(struct auto_start *start, struct attempt *attempt)
+{
+    struct auto_outcome *outcome = &start->outcome;
+
+    if (!attempt->failure.code) {
+        outcome->version = attempt_number(attempt, "version");
+        outcome->bytes = attempt_number(attempt, "bytes");
+        outcome->displaced = (unsigned)attempt_number(attempt, "displaced");
+        history_note_save(&start->history, outcome->version, (unsigned)(outcome->seconds + 0.5),
+                          time(NULL));
+    } else if (failure_counts(start, attempt)) {
+        history_note_failed_save(&start->history, &attempt->failure, time(NULL));
+    }
+    if (!attempt->failure.code || failure_counts(start, attempt))
+        history_write(start->state, &start->identity, &start->history);
+    error_move(&outcome->not_saved, &attempt->failure);
+}
+
+/* Returns whether the attempt has left the program unfit to serve. The child outlives this process
+ * if that is killed, to complete the snapshot of a program that has served already. */
+static bool try_save(struct auto_start *start, struct attempt *attempt)
+{
+    bool is_lost;
+
+    start_attempt(start, attempt, 0, auto_save);
+    attempt_await_result(attempt);
+    is_lost = attempt->stage == ATTEMPT_PREPARED || is_lost_source(attempt->failure.code);
+    if (attempt->stage == ATTEMPT_AWAKE)
+        start->outcome.seconds = (double)(attempt->awake_usec - start->begun_usec) / 1e6;
+    else if (!is_lost)
+        release_to_clients(start);
+    record_save(start, attempt);
+    return is_lost;
+}
+
+static int replace_lost_source(struct auto_start *start, struct error *error)
+{
+    struct foreground *foreground = &start->foreground;
+    struct error *reason = &start->outcome.not_saved;
+    CLEANUP(free_ptr) char *message = text_copy(reason->message);
+    int r = 0;
+
+    /* It may never handle a signal for its end. */
+    (void)workload_stop(start->state, foreground->name, 0, NULL);
+    foreground_await_end(foreground);
+    if (!foreground->ending) {
+        (void)error_set(reason, reason->code, 0, "%s. The program was started again", message);
+        r = start_cold(start, error);
+    }
+    release_to_clients(start);
+    return r;
+}
+
+static int start_cold_and_save(struct auto_start *start, bool saves, struct error *error)
+{
+    CLEANUP(attempt_done) struct attempt attempt = ATTEMPT_INIT;
+    int r;
+
+    saves = saves && close_gate_before_start(start, &start->outcome.not_saved) == 0;
+    if (!saves)
+        release_to_clients(start);
+    r = start_cold(start, error);
+    if (r == 0 && saves && try_save(start, &attempt))
+        r = replace_lost_source(start, error);
+    if (r == 0)
+        print_outcome(start);
+    attempt_await_exit(&attempt);
+    return r;
+}
+
+/* Programs open /dev/stdout by its name. */
+static void give_pipes_to_user(const struct supervisor_owner *owner,
+                               const struct workload_user *user)
+{
+    if (owner && user) {
+        (void)!fchown(owner->output, user->credentials.users[0], (gid_t)-1);
+        (void)!fchown(owner->errors, user->credentials.users[0], (gid_t)-1);
+    }
+}
+
+/* Returns 0 when the program runs as a workload, or when a signal has prevented that. */
+static int restore_or_start(struct auto_start *start, struct error *error)
+{
+    bool saves = false;
+
+    start->work.owner = foreground_owner(&start->foreground);
+    give_pipes_to_user(start->work.owner, start->request->workload->user);
+    if (!start->outcome.not_restored.code) {
+        start->identity = auto_identity_read(start->request);
+        start->outcome.id = start->work.id = start->identity.id;
+        start->history = history_read(start->state, start->identity.id);
+        if (try_restore(start, &saves))
+            return 0;
+    }
+    return start->foreground.ending ? 0 : start_cold_and_save(start, saves, error);
+}
+
+static int announce_detached(const struct auto_start *start, struct error *error)
+{
+    CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+    int r = start->foreground.ending
+                ? error_set(error, "interrupted", EINTR, "Stopped by signal %d",
+                            start->foreground.ending)
+                : workload_load_living(start->state, start->foreground.name, &workload, error);
+
+    if (r == 0)
+        launch_announce(start->request->invocation, &workload);
+    return r;
+}
+
+static int run_as_workload(struct auto_start *start, bool attached, struct error *error)
+{
+    struct foreground *foreground = &start->foreground;
+    int r;
+
+    /* The workload of a killed start may still have its port and its GPU. */
+    workloads_await_ending(start->state);
+    r = foreground_begin(foreground, start->state, attached, error);
+    if (r == 0)
+        r = restore_or_start(start, error);
+    port_gate_open(&start->gate);
+    if (r == 0 && attached && foreground->name)
+        foreground_await_end(foreground);
+    foreground_flush(foreground);
+    if (r == 0)
+        r = attached ? foreground_exit_status(foreground) : announce_detached(start, error);
+    foreground_done(foreground);
+    return r;
+}
+
+/* The last resort needs no rights and no disk. Takes `reason`. */
+static int run_as_plain_program(struct auto_start *start, struct error *reason, struct error *error)
+{
+    const struct invocation *invocation = start->request->invocation;
+    struct workload_request request = *start->request->workload;
+    struct auto_outcome *outcome = &start->outcome;
+    CLEANUP(free_ptr) char *line = NULL;
+    size_t count;
+
+    if (!outcome->not_restored.code || error_is(&outcome->not_restored, reason->code))
+        error_move(&outcome->not_restored, reason);
+    else
+        error_move(&outcome->not_saved, reason);
+    outcome->seconds = clock_seconds_since(start->begun_usec);
+    line = auto_outcome_format(outcome, invocation->verbose);
+    (void)fprintf(stderr, "%s\n", line);
+    /* Without what only a checkpoint needs. */
+    request.environment = option_texts(invocation, "env", &count);
+    request.preload_gpu_library = false;
+    return workload_execute(&request, error);
+}
+
+int auto_run(const struct auto_request *request, const struct error *obstacle, struct error *error)
+{
+    static const char *const of_command[] = {"command-not-found", "command-not-executable",
+                                             "directory-missing", NULL};
+    const bool attached = !option_flag(request->invocation, "detach");
+    CLEANUP(auto_start_done)
+    struct auto_start start = {.request = request,
+                               .state = request->invocation->root,
+                               .begun_usec = clock_now_usec(),
+                               .gate = PORT_GATE_INIT,
+                               .outcome.notes = json_array(),
+                               .work = {.request = request, .history = &start.history}};
+    struct error failure = ERROR_INIT;
+    int r;
+
+    if (obstacle->code)
+        (void)error_set(&start.outcome.not_restored, obstacle->code, 0, "%s", obstacle->message);
+    r = geteuid() == 0 ? run_as_workload(&start, attached, &failure)
+                       : error_set(&failure, "not-root", EPERM, "Snapshots need root");
+    if (r < 0 && attached && !error_is_one_of(&failure, of_command))
+        return run_as_plain_program(&start, &failure, error);
+    error_move(r < 0 ? error : NULL, &failure);
+    return r;
+}
