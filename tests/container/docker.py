@@ -2,11 +2,14 @@
 """What docs/containers.md says about Docker, with a real dockerd and a small server."""
 import json
 import pathlib
+import runpy
+import shlex
 import signal
 
 import pytest
 
-from harness import contains, equal, program
+from harness import SOURCE, contains, equal, program
+from harness.manual import commands_of
 
 SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
 ENTRYPOINT = program("src/programs/entrypoint/restore-entrypoint")
@@ -65,3 +68,41 @@ def test_target(docker):
     contains(snapshotctl(docker, "checkpoint", "--container", "web-2", "--leave-running").stdout, "web-2@1")
     equal(target.stop(), STATUS_TERM, "the status after `docker stop`")
     contains(target.text(), "received SIGTERM")
+
+
+def unpacked_archive(folder):
+    """The programs of the archive. Its licences, checks and compression would take most of the time."""
+    dist, build = runpy.run_path(SOURCE / "tools/make-dist"), pathlib.Path(program(""))
+    prefix = dist["install_build"](build, folder / "installed")
+    dist["add_programs"](folder / "stasis", prefix, build / "src/programs/entrypoint/bundle-launcher")
+    return folder / "stasis"
+
+
+def printed_recipe(archive):
+    """Docker's options without the name and the GPU, and the arguments up to the command."""
+    commands = commands_of("containers.md", "A stock image that starts from its snapshot")
+    line = next(command for command in commands if command.startswith("docker run"))
+    options, arguments = line.removeprefix("docker run -d --name llm ").split(" vllm/vllm-openai ")
+    options = options.replace("--gpus all ", "").replace("-v /opt/stasis:", f"-v {archive}:")
+    return shlex.split(options), shlex.split(arguments.partition(" -- ")[0])
+
+
+def test_recipe(docker):
+    """The page's recipe: a stock image starts cold once, and then from its snapshot"""
+    options, arguments = printed_recipe(unpacked_archive(docker.directory))
+    recipe = [*options, *APP], "python", *arguments, "--profile", "/app/counter.yaml", "--", *SERVER
+    first = docker.run("llm", *recipe)
+    first.wait_text("snapshotctl: started cold")
+    saved = ask(docker)
+    equal((saved["count"], saved["files"]), (1, [True, True]), "the first answer")
+    equal(first.stop(), STATUS_TERM, "the status after `docker stop`")
+
+    second = docker.run("llm-2", *recipe)
+    second.wait_text("snapshotctl: ")
+    contains(second.text(), "snapshotctl: restored")
+    equal(ask(docker), saved, "the answer of a new container")
+    ask(docker, "/end")
+    second.wait_text("snapshotctl: restored", 2)
+    equal(ask(docker), saved, "the answer after a restart")
+    equal(second.stop(), STATUS_TERM, "the status of a copy after `docker stop`")
+    contains(second.text(), "received SIGTERM")
