@@ -25,6 +25,7 @@ class Machine:
     def __init__(self, folder):
         self.folder = pathlib.Path(folder)
         self.timeout = COMMAND_TIMEOUT
+        self.callers = []  # processes of `run --auto`
         config = self.folder / "machine"
         config.write_text("")
         self.environment = {**os.environ, "LD_LIBRARY_PATH": program("tests/lib/fake-cuda"),
@@ -44,6 +45,9 @@ class Machine:
         return json.loads(done.stdout or "{}")
 
     def close(self):
+        for caller in self.callers:
+            caller.kill()
+            caller.wait()
         for workload in self.must("ps")["workloads"]:
             self.call("stop", workload["name"])
 

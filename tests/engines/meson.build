@@ -10,6 +10,8 @@ endforeach
 suite_programs += engine_servers
 
 suites += {
+  'engines/auto': {'long': true},
+  'engines/auto-caller': {'long': true, 'also': 'sanitized'},
   'engines/health': {'long': true},
   'engines/hooks': {'also': 'sanitized'},
   'engines/hooks-container': {},

@@ -65,7 +65,10 @@ _Noreturn void supervisor_end_all(struct supervisor_loop *loop)
 {
     /* When process 1 of a pid namespace ends, the kernel kills all others in it. In host mode this
      * process is the reaper of orphans instead: killing its children makes their children its own,
-     * until none is left. */
+     * until none is left. The kernel first closes our descriptors, which takes milliseconds, and
+     * a server would accept clients meanwhile. */
+    if (!loop->host_mode && getpid() == 1)
+        (void)kill(-1, SIGKILL);
     while (loop->host_mode) {
         kill_children(getpid());
         if (waitpid(-1, NULL, 0) < 0 && errno == ECHILD)

@@ -210,6 +210,8 @@ void foreground_done(struct foreground *foreground)
     close_fd(&foreground->signals);
     free(STEAL_PTR(foreground->name));
     (void)prctl(PR_SET_CHILD_SUBREAPER, 0UL);
+    while (waitpid(-1, NULL, WNOHANG) > 0) {
+    }
     (void)sigemptyset(&of_writes);
     (void)sigaddset(&of_writes, SIGPIPE);
     (void)sigaddset(&of_writes, SIGXFSZ);

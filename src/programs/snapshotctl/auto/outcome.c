@@ -25,9 +25,12 @@ static void append_flat(struct buffer *line, const char *text)
 
 static void append_reason(struct buffer *line, const char *label, const struct error *reason)
 {
+    CLEANUP(free_ptr) char *code = text_format(" [%s]", reason->code);
+
     (void)buffer_printf(line, ". %s: ", label);
     append_flat(line, reason->message);
-    (void)buffer_printf(line, " [%s]", reason->code);
+    if (!text_ends_with(reason->message, code))
+        (void)buffer_printf(line, "%s", code);
 }
 
 static void append_cold_start(struct buffer *line, const struct auto_outcome *outcome,
@@ -53,8 +56,7 @@ static void append_cold_start(struct buffer *line, const struct auto_outcome *ou
 /* A note ends with its code in brackets. Each start has those that are left out. */
 static void append_note_codes(struct buffer *line, const json_t *notes)
 {
-    static const char *const usual[] = {"later-changes", "files-reset", "name-in-use",
-                                        "pipe-outside", NULL};
+    static const char *const usual[] = {"later-changes", "name-in-use", "pipe-outside", NULL};
     json_auto_t *codes = json_array();
 
     for (size_t i = 0; i < json_array_size(notes); i++) {

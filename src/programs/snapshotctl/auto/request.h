@@ -8,6 +8,9 @@
 #include "host/workload/start.h"
 #include "programs/snapshotctl/invocation.h"
 
+/* How long a program may take to get ready, unless its profile says otherwise. */
+enum { AUTO_READY_SECONDS = 1800 };
+
 /* Everything is borrowed. */
 struct auto_request {
     const struct invocation *invocation;

@@ -2,7 +2,9 @@
 #include "programs/snapshotctl/auto/run.h"
 
 #include <errno.h>
+#include <linux/capability.h>
 #include <stdio.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/basic/child.h"
@@ -262,11 +264,15 @@ static int restore_or_start(struct auto_start *start, struct error *error)
 static int announce_detached(const struct auto_start *start, struct error *error)
 {
     CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
-    int r = start->foreground.ending
-                ? error_set(error, "interrupted", EINTR, "Stopped by signal %d",
-                            start->foreground.ending)
-                : workload_load_living(start->state, start->foreground.name, &workload, error);
+    int r;
 
+    if (start->foreground.ending)
+        return error_set(error, "interrupted", EINTR, "Stopped by signal %d",
+                         start->foreground.ending);
+    if (error_is(&start->outcome.not_saved, "workload-ended"))
+        return error_set(error, "workload-ended", 0, "The workload '%s' has ended",
+                         start->foreground.name);
+    r = workload_load_living(start->state, start->foreground.name, &workload, error);
     if (r == 0)
         launch_announce(start->request->invocation, &workload);
     return r;
@@ -314,6 +320,16 @@ static int run_as_plain_program(struct auto_start *start, struct error *reason, 
     return workload_execute(&request, error);
 }
 
+static int check_rights(struct error *error)
+{
+    if (geteuid() != 0)
+        return error_set(error, "not-root", EPERM, "Snapshots need root");
+    if (prctl(PR_CAPBSET_READ, (unsigned long)CAP_SYS_ADMIN) == 0)
+        return error_set(error, "not-root", EPERM,
+                         "Snapshots need CAP_SYS_ADMIN, so a container has to be privileged");
+    return 0;
+}
+
 int auto_run(const struct auto_request *request, const struct error *obstacle, struct error *error)
 {
     static const char *const of_command[] = {"command-not-found", "command-not-executable",
@@ -331,8 +347,9 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
 
     if (obstacle->code)
         (void)error_set(&start.outcome.not_restored, obstacle->code, 0, "%s", obstacle->message);
-    r = geteuid() == 0 ? run_as_workload(&start, attached, &failure)
-                       : error_set(&failure, "not-root", EPERM, "Snapshots need root");
+    r = check_rights(&failure);
+    if (r == 0)
+        r = run_as_workload(&start, attached, &failure);
     if (r < 0 && attached && !error_is_one_of(&failure, of_command))
         return run_as_plain_program(&start, &failure, error);
     error_move(r < 0 ? error : NULL, &failure);

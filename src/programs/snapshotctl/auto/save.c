@@ -26,7 +26,7 @@
 
 #define CLAIM_ENTRY "source"
 
-enum { LOOK_MSEC = 50, ENGINE_SECONDS = 1800 };
+enum { LOOK_MSEC = 50 };
 
 struct save {
     struct attempt_child *child;
@@ -127,7 +127,7 @@ static int close_gate_of_engine(const struct save *save, const struct hooks_opti
     while ((r = look_for_engine(save, options, error)) == 0) {
         if (process_is_ending(save->work->root))
             return error_set(error, "workload-ended", 0, "The workload ended before it was ready");
-        if (clock_seconds_since(begun) > ENGINE_SECONDS)
+        if (clock_seconds_since(begun) > AUTO_READY_SECONDS)
             return error_set(error, "source-not-ready", 0, "The workload has not started %s",
                              profile_name(save->work->request->profile));
         clock_sleep_msec(LOOK_MSEC);

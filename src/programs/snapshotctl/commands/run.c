@@ -45,12 +45,23 @@ static void run_engine_done(struct run_engine *engine)
     json_decref(engine->profile);
 }
 
+/* A profile for `snapshotctl checkpoint` may expect a program that runs already. */
+static void let_profile_await_start(json_t *own)
+{
+    json_auto_t *defaults =
+        json_build("{sb si}", "repeat", 1, "timeoutSeconds", AUTO_READY_SECONDS);
+
+    (void)json_object_update_missing(json_array_get(json_object_get(own, "ready"), 0), defaults);
+}
+
 static int find_engine_of_command(const struct invocation *invocation, struct run_engine *engine,
                                   struct error *error)
 {
     json_auto_t *lines = NULL;
     int r = engine_choice_read(invocation, &engine->choice, &engine->own, error);
 
+    if (option_flag(invocation, "auto"))
+        let_profile_await_start(engine->own);
     engine->command = json_array();
     for (size_t i = 0; i < invocation->operand_count; i++) {
         CLEANUP(free_ptr) char *argument = text_to_utf8(invocation->operands[i]);

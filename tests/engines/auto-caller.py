@@ -1,0 +1,279 @@
+# SPDX-License-Identifier: Apache-2.0
+"""To its caller, `snapshotctl run --auto` is the program, whatever goes wrong in Stasis (docs/one-flag.md)."""
+import contextlib
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+
+import pytest
+from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, serve_once, vllm
+
+from harness import alive, check, children, contains, equal, namespaces, program, read, run, tree, wait_until
+from harness.processes import kill_at_once
+
+pytestmark = pytest.mark.usefixtures("own_network")
+
+# Like SGLang, it is ready only after a request to itself.
+SERVER = """
+import http.server, os, signal, socket, sys, threading, urllib.request
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        if self.path == "/print":
+            with open("/dev/stdout", "w") as output:
+                print("to output", file=output)
+            print("to errors", file=sys.stderr, flush=True)
+        self.send_response(200 if self.path != "/ready" or warm.is_set() else 503)
+        self.end_headers()
+        if self.path == "/flood":
+            self.wfile.flush()
+            self.connection.shutdown(socket.SHUT_WR)
+            os.write(1, b"x" * (1 << 20))
+            os._exit(5)
+        if self.path == "/exit":
+            os._exit(7)
+
+    def log_message(self, *_):
+        pass
+
+class Server(http.server.ThreadingHTTPServer):
+    address_family = socket.AF_INET6
+
+warm = threading.Event()
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+signal.signal(signal.SIGUSR1, lambda *_: print("signal", flush=True))
+server = Server(("::", int(sys.argv[1])), Handler)
+threading.Thread(target=server.serve_forever, daemon=True).start()
+for host in ("127.0.0.1", "[::1]"):
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{host}:{sys.argv[1]}/").close()
+warm.set()
+while True:
+    signal.pause()
+"""
+
+
+def start_server(machine, way, *options, **more):
+    (machine.folder / "profile.yaml").write_text(f"port: {PORT}\nready: [{{http: {{path: /ready}}}}]")
+    start = Start(machine, ["/usr/bin/python3", "-c", SERVER, PORT], "--profile", "profile.yaml", *options, **more)
+    contains(start.line(), way)
+    return start
+
+
+def await_stopped_attempt(start):
+    """Returns the child that a fault point has stopped."""
+    return start.wait_for(lambda: next((pid for pid in children(start.process.pid)
+                                        if ") T " in read(f"/proc/{pid}/stat")), None), "a stopped child")
+
+
+def test_output_signals_and_status_are_those_of_the_program(machine):
+    for way in (", and saved ", "restored "):
+        start = start_server(machine, way, "--user", "nobody")
+        equal(request("/print")[0], 200)
+        start.process.send_signal(signal.SIGUSR1)
+        start.wait_for(lambda start=start: read(start.output) == "to output\nsignal\n", "its output")
+        request("/exit")
+        equal(start.process.wait(), 7)
+        equal(read(start.errors).splitlines()[1:], ["to errors"])
+    equal(start_server(machine, "restored ", "--user", "nobody").stop(), -signal.SIGTERM)
+
+
+def test_a_slow_reader_gets_all_and_a_lost_one_ends_the_program(machine):
+    start = start_server(machine, ", and saved ", stdout=subprocess.PIPE)
+    request("/flood")
+    equal((len(start.process.stdout.read()), start.process.wait()), (1 << 20, 5))
+
+    start = start_server(machine, "restored ", stdout=subprocess.PIPE)
+    request("/flood")
+    workload, = running(machine)
+    start.process.terminate()
+    wait_until(lambda: not alive(workload["pid"]), "the end of a program whose output nobody reads")
+    start.process.stdout.close()
+    equal(start.process.wait(), -signal.SIGTERM)
+
+    start = start_server(machine, "restored ", stdout=subprocess.PIPE)
+    start.process.stdout.close()
+    request("/flood")
+    equal(start.process.wait(), 128 + signal.SIGPIPE)
+
+
+def test_the_port_is_closed_until_the_program_is_saved_or_checked(machine):
+    with socket.create_server(("127.0.0.2", PORT)):
+        for fault in ("hooks-warm", "hooks-copy-awake"):
+            start = Start(machine, vllm(), variables={"STASIS_FAULT": f"{fault}:stop"})
+            attempt = await_stopped_attempt(start)
+            contains(run("ss", "-Hltn", f"sport = {PORT}").stdout, f"127.0.0.1:{PORT}")
+            equal(request("/health"), None, f"the answer at {fault}")
+            socket.create_connection(("127.0.0.2", PORT)).close()  # another program
+            os.kill(attempt, signal.SIGCONT)
+            start.text()
+            equal(start.stop(), 0)
+
+
+def test_a_second_start_on_the_port_does_not_hurt_the_first(machine):
+    first = Start(machine, vllm())
+    first.line()
+    second = Start(machine, vllm(), variables={"STASIS_FAULT": "run-start:stop"})
+    second.wait_for(lambda: ") T " in read(f"/proc/{second.process.pid}/stat"), "its cold start")
+    first.text()
+    second.process.send_signal(signal.SIGCONT)
+    equal(second.process.wait(), 1, "the status of an engine whose port is taken")
+    contains(second.line(), "[address-taken]")
+    equal(first.stop(), 0)
+    expect_restored(machine, vllm())
+
+
+def test_sigterm_ends_a_start_at_any_stage(machine):
+    (machine.folder / "loading").touch()
+    command = vllm("--test-loading", machine.folder / "loading")
+    for _ in range(3):
+        start = Start(machine, command)
+        start.wait_for(lambda start=start: "GET /health" in read(start.output), "a request for its health")
+        equal(start.stop(), 0)
+        check("auto-backoff" not in start.line() and "and saved" not in start.line(), start.line())
+    (machine.folder / "loading").unlink()
+
+    start = Start(machine, command, variables={"STASIS_FAULT": "capture-publish:stop"})
+    attempt = await_stopped_attempt(start)
+    start.text()
+    start.process.terminate()
+    wait_until(lambda: not running(machine), "the end of the program")
+    os.kill(attempt, signal.SIGCONT)
+    equal(start.process.wait(), 0)
+    contains(start.line(), ", and saved ")
+
+    start = Start(machine, command, variables={"STASIS_FAULT": "restore-restored:stop"})
+    attempt = await_stopped_attempt(start)
+    start.process.terminate()
+    wait_until(lambda: "ShdPnd:\t0000000000004000" in read(f"/proc/{attempt}/status"), "SIGTERM for the restore")
+    os.kill(attempt, signal.SIGCONT)
+    equal(start.process.wait(), -signal.SIGTERM)
+    equal(running(machine), [])
+    expect_restored(machine, command)
+
+
+MOMENTS = ["run-start", "run-record", "hooks-warm", "hooks-prepared", "capture-check", "capture-stage", "image-begin",
+           "capture-locked", "capture-freeze", "capture-memory", "capture-frozen", "capture-continued", "capture-seal",
+           "image-manifest", "image-sync", "image-rename", "capture-published", "capture-resumed"]
+
+
+@pytest.mark.parametrize("killed", ["command", "all"])
+@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.long(but=["run-record-command", "capture-frozen-*", "image-rename-all"])
+def test_the_start_after_a_killed_one_serves(machine, moment, killed):
+    command = vllm("--test-gpu")
+    start = Start(machine, command, variables={"STASIS_FAULT": f"{moment}:stop"})
+    stopped = start.wait_for(lambda: next((pid for pid in [start.process.pid, *children(start.process.pid)]
+                                           if ") T " in read(f"/proc/{pid}/stat")), None), f"the moment {moment}")
+    processes = tree(start.process.pid)
+    kill_at_once(processes if killed == "all" else processes[:1])
+    start.process.wait()
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(stopped, signal.SIGCONT)
+    following = Start(machine, command)
+    following.line()
+    following.text()
+    equal(following.stop(), 0)
+    expect_restored(machine, command)
+    wait_until(lambda: not any(map(alive, processes)), "the end of all that the killed start had")
+    equal(run("nft", "list", "tables").stdout, "", "what the gates have left")
+
+
+@pytest.mark.parametrize("moment", ["hooks-warm", "hooks-prepared", "capture-frozen"])
+def test_the_program_serves_after_its_save_was_killed(machine, moment):
+    line = expect_unsaved(machine, vllm(), why="[operation-lost]", variables={"STASIS_FAULT": f"{moment}:kill"})
+    check("started again" not in line, line)
+
+
+@pytest.mark.parametrize("arguments, code", [(["--test-spoils"], "canary-differs"), (["--test-breaks"], "source-asleep"),
+                                             (["--test-faults", "faults"], "workload-ended")],
+                         ids=["spoiled", "asleep", "crashed"])
+def test_a_source_that_its_save_has_hurt_is_started_again(machine, arguments, code):
+    healthy = expect_saved(machine, vllm())
+    (machine.folder / "faults").write_text("exit /checkpoint/prepare\n")
+    line, text = serve_once(machine, vllm(*arguments))
+    contains(line, f"The program was started again [{code}]")
+    equal(text, healthy)
+
+
+@pytest.mark.parametrize("options, variables, code", [
+    ([], {"STASIS_CRIU": "/absent"}, "criu-"),
+    (["--store", "ftp://elsewhere"], {}, "store-scheme"),
+    (["--profile", "absent.yaml"], {}, "profile-invalid"),
+    (["--engine", "none"], {}, "source-no-probe"),
+    (["--root", "/proc/absent"], {}, "system"),
+    ([], {"STASIS_FAULT": "run-start"}, "injected"),
+], ids=["no CRIU", "bad store", "bad profile", "no profile", "bad root", "no workload"])
+def test_the_program_starts_although_stasis_cannot(machine, options, variables, code):
+    for _ in range(3):
+        expect_unsaved(machine, vllm(), *options, why=f"[{code}", variables=variables)
+    expect_saved(machine, vllm())
+
+
+def test_a_port_that_cannot_be_closed_is_not_saved(machine):
+    start = Start(machine, vllm(port=0))
+    contains(start.line(), "names the port of its clients [source-no-gate]")
+    equal(start.stop(), 0)
+    expect_unsaved(machine, vllm(), why="with nftables and NFQUEUE",
+                   before=["setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin"])
+
+
+def test_a_container_without_privileges_is_named(machine):
+    expect_unsaved(machine, vllm(), why="privileged [not-root]", before=["setpriv", "--bounding-set=-sys_admin"])
+
+
+def test_a_program_without_a_port_says_by_a_file_that_it_is_ready(machine):
+    (machine.folder / "profile.yaml").write_text(f"ready: [{{file: {{path: {machine.folder}/loaded}}}}]")
+    command = ["/usr/bin/python3", "-c", "import os, time; print('loading', flush=True); open('loaded', 'w').close()\n"
+                                         "while not os.path.exists('go'): time.sleep(0.01)\nprint('result')"]
+    for way, output in ((", and saved ", "loading\nresult\n"), ("restored ", "result\n")):
+        start = Start(machine, command, "--profile", "profile.yaml")
+        contains(start.line(), way)
+        (machine.folder / "go").touch()
+        equal((start.process.wait(), read(start.output)), (0, output))
+        (machine.folder / "go").unlink()
+
+
+def test_without_root_it_is_the_plain_program(machine):
+    snapshotctl, server = (shutil.copy(program(name), machine.folder)
+                           for name in ("src/programs/snapshotctl/snapshotctl", "tests/engines/vllm"))
+    nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", snapshotctl, "run", "--auto"]
+    with subprocess.Popen([*nobody, server, "serve", "tiny", "--port", str(PORT)], stdout=subprocess.DEVNULL,
+                          stderr=subprocess.PIPE, text=True) as process:
+        machine.callers.append(process)
+        contains(process.stderr.readline(), "started cold after ", "[not-root]")
+        equal(wait_until(lambda: request("/health"), "an answer")[0], 200)
+        process.terminate()
+    done = run(*nobody, "--env", "A=b", "--cwd", "/usr", "sh", "-c", "echo $A $PWD; exit 3", check=False)
+    equal((done.returncode, done.stdout), (3, "b /usr\n"))
+    equal(run(*nobody, "/absent", check=False).returncode, 127)
+
+
+def test_a_full_disk_keeps_no_start_from_serving(machine):
+    namespaces.unshare(namespaces.MOUNT)
+    disk = machine.folder / "disk"
+    disk.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", disk)
+    try:
+        expect_unsaved(machine, vllm(), "--root", disk, why="[disk-full]")
+        run("sh", "-c", f"cat /dev/zero >{disk}/filler", check=False)
+        expect_unsaved(machine, vllm(), "--root", disk / "new", why="No space left")
+        run("mount", "-o", "remount,size=64m", disk)
+        expect_saved(machine, vllm(), "--root", disk)
+
+        start = Start(machine, vllm(), "--root", disk)
+        contains(start.line(), "restored ")
+        run("sh", "-c", f"cat /dev/zero >>{disk}/filler", check=False)
+        start.text()
+        equal(start.stop(), 0)
+        serve_once(machine, vllm(), "--root", disk)
+    finally:
+        run("umount", "--lazy", disk)
+
+
+def test_wrong_commands_fail_as_without_the_flag(machine):
+    equal(Start(machine, ["/absent/vllm", "serve"]).process.wait(), 127)
+    equal(Start(machine, vllm(), "--host-pids").process.wait(), 2)
+    equal(Start(machine, [sys.executable, "-c", "exit(9)"], "--engine", "vllm").process.wait(), 9)
