@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "base/proc/netfilter.h"
 #include "base/proc/sockets.h"
@@ -33,6 +34,7 @@ enum {
     TCP_FLAGS_OFFSET = 13,
     IPV4_OFFSET = 12,
     PACKETS_AT_ONCE = 64,
+    REFUSAL_MSEC = 200,
 };
 
 /* An expression of a rule, while its attributes are added. */
@@ -367,11 +369,10 @@ static bool packet_may_pass(const struct port_sockets *sockets, const struct fir
     return false;
 }
 
-static void send_verdict(const struct port_gate *gate, const struct first_packet *packet,
-                         bool passes)
+static void send_verdict(const struct port_gate *gate, uint32_t id, bool passes)
 {
     const struct nfqnl_msg_verdict_hdr verdict = {.verdict = htonl(passes ? NF_ACCEPT : NF_REPEAT),
-                                                  .id = packet->id};
+                                                  .id = id};
     struct netfilter_request request = {0};
 
     add_queue_message(&request, NFQNL_MSG_VERDICT, gate->queue);
@@ -381,7 +382,23 @@ static void send_verdict(const struct port_gate *gate, const struct first_packet
     (void)send(gate->packets, request.data, request.length, 0);
 }
 
-void port_gate_answer(const struct port_gate *gate)
+static void answer_waiting_packets(struct port_gate *gate, bool pass)
+{
+    for (size_t i = 0; i < gate->waiting_count; i++)
+        send_verdict(gate, gate->waiting[i], pass);
+    gate->waiting_count = 0;
+}
+
+int port_gate_timeout(const struct port_gate *gate)
+{
+    const uint64_t now = clock_now_usec();
+
+    if (gate->waiting_count == 0)
+        return -1;
+    return now < gate->refusal_usec ? (int)((gate->refusal_usec - now + 999) / 1000) : 0;
+}
+
+void port_gate_answer(struct port_gate *gate)
 {
     struct first_packet packets[PACKETS_AT_ONCE];
     /* First, so that the sockets of their clients exist when the table is read. */
@@ -390,8 +407,18 @@ void port_gate_answer(const struct port_gate *gate)
 
     if (count > 0)
         sockets = port_sockets_read(getpid(), gate->port);
-    for (size_t i = 0; i < count; i++)
-        send_verdict(gate, &packets[i], packet_may_pass(&sockets, &packets[i]));
+    if (port_gate_timeout(gate) == 0)
+        answer_waiting_packets(gate, false);
+    if (gate->waiting_count == 0)
+        gate->refusal_usec = clock_now_usec() + REFUSAL_MSEC * UINT64_C(1000);
+    for (size_t i = 0; i < count; i++) {
+        const bool passes = packet_may_pass(&sockets, &packets[i]);
+
+        if (passes || gate->waiting_count == PORT_GATE_WAITING_MAXIMUM)
+            send_verdict(gate, packets[i].id, passes);
+        else
+            gate->waiting[gate->waiting_count++] = packets[i].id;
+    }
 }
 
 void port_gate_open(struct port_gate *gate)
@@ -402,8 +429,9 @@ void port_gate_open(struct port_gate *gate)
         return;
     /* The kernel drops what still waits when the queue or the table ends. Its client would try
      * again only after a second. */
+    answer_waiting_packets(gate, true);
     for (size_t i = 0, count = receive_packets(gate->packets, packets); i < count; i++)
-        send_verdict(gate, &packets[i], true);
+        send_verdict(gate, packets[i].id, true);
     /* A child may still have the sockets. Without the queue, the table lets all packets pass. */
     (void)configure_queue(gate, NFQNL_CFG_CMD_UNBIND);
     close_fd(&gate->table);

@@ -16,10 +16,17 @@
 
 #include "base/basic/error.h"
 
+enum { PORT_GATE_WAITING_MAXIMUM = 64 };
+
 struct port_gate {
-    int packets; /* readable when port_gate_answer() has work; -1: the gate is open */
+    int packets; /* -1: the gate is open */
     int table;
     uint16_t port, queue;
+    /* Packets that are refused at that time, unless the gate opens before. To judge one takes
+     * milliseconds, so clients that try again at once would take a processor from the workload. */
+    uint32_t waiting[PORT_GATE_WAITING_MAXIMUM];
+    size_t waiting_count;
+    uint64_t refusal_usec;
 };
 
 #define PORT_GATE_INIT ((struct port_gate){.packets = -1, .table = -1})
@@ -27,8 +34,10 @@ struct port_gate {
 /* Closes the gate for this port instead of any earlier one. "source-no-gate" */
 int port_gate_close(struct port_gate *gate, uint16_t port, struct error *error);
 
-/* Admits or refuses the connections that wait. */
-void port_gate_answer(const struct port_gate *gate);
+/* Admits or refuses connections. Call it when `packets` is readable, and after the time of
+ * port_gate_timeout(), which is for poll(2). */
+void port_gate_answer(struct port_gate *gate);
+int port_gate_timeout(const struct port_gate *gate);
 
 /* Admits all connections from now on. */
 void port_gate_open(struct port_gate *gate);

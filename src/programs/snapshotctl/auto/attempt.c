@@ -213,8 +213,9 @@ static void attempt_step(struct attempt *attempt)
                              {.fd = attempt->socket, .events = POLLIN},
                              {.fd = attempt->process, .events = POLLIN}};
 
-    foreground_wait(attempt->foreground, waits, sizeof waits / sizeof *waits);
-    if (waits[0].revents)
+    foreground_wait(attempt->foreground, waits, sizeof waits / sizeof *waits,
+                    port_gate_timeout(attempt->gate));
+    if (waits[0].revents || port_gate_timeout(attempt->gate) == 0)
         port_gate_answer(attempt->gate);
     if (waits[1].revents)
         handle_attempt_message(attempt);

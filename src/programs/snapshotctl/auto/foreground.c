@@ -128,7 +128,8 @@ static void receive_signal(struct foreground *foreground)
     pass_to_workload(foreground, &information);
 }
 
-void foreground_wait(struct foreground *foreground, struct pollfd *others, size_t count)
+void foreground_wait(struct foreground *foreground, struct pollfd *others, size_t count,
+                     int timeout_msec)
 {
     struct pollfd waits[OWN_WAITS + FOREGROUND_OTHERS_MAXIMUM] = {
         {.fd = foreground->signals, .events = POLLIN},
@@ -137,7 +138,7 @@ void foreground_wait(struct foreground *foreground, struct pollfd *others, size_
 
     for (size_t i = 0; i < count; i++)
         waits[OWN_WAITS + i] = others[i];
-    (void)poll(waits, OWN_WAITS + count, -1);
+    (void)poll(waits, OWN_WAITS + count, timeout_msec);
     for (size_t i = 0; i < count; i++)
         others[i] = waits[OWN_WAITS + i];
     if (waits[0].revents)
@@ -151,7 +152,7 @@ void foreground_wait(struct foreground *foreground, struct pollfd *others, size_
 void foreground_await_end(struct foreground *foreground)
 {
     while (!foreground->ended)
-        foreground_wait(foreground, NULL, 0);
+        foreground_wait(foreground, NULL, 0, -1);
 }
 
 void foreground_flush(struct foreground *foreground)
@@ -161,7 +162,7 @@ void foreground_flush(struct foreground *foreground)
     foreground->ending = 0;
     while (!foreground->ending &&
            !(relay_is_empty(&foreground->output) && relay_is_empty(&foreground->errors)))
-        foreground_wait(foreground, NULL, 0);
+        foreground_wait(foreground, NULL, 0, -1);
     foreground->ending = ending ? ending : foreground->ending;
 }
 

@@ -40,8 +40,10 @@ void foreground_follow(struct foreground *foreground, const char *name, pid_t su
 
 enum { FOREGROUND_OTHERS_MAXIMUM = 3 };
 
-/* Waits once, for its own descriptors and for those of `others`, and does its own work. */
-void foreground_wait(struct foreground *foreground, struct pollfd *others, size_t count);
+/* Waits once, as poll(2) does, for its own descriptors and for those of `others`, and does its own
+ * work. */
+void foreground_wait(struct foreground *foreground, struct pollfd *others, size_t count,
+                     int timeout_msec);
 
 /* Waits for the end of the workload. */
 void foreground_await_end(struct foreground *foreground);
