@@ -166,9 +166,11 @@ static void history_set_version(struct history *history, uint64_t version)
     history->faults = 0;
 }
 
-static void history_back_off(struct history *history, const struct error *failure, int64_t from)
+/* `code`: of a save, or NULL. */
+static void history_back_off(struct history *history, const struct error *failure, const char *code,
+                             int64_t from)
 {
-    history->failures = auto_count_failure(history->failures, failure->code);
+    history->failures = auto_count_failure(history->failures, code);
     history->retry = from + auto_backoff_seconds(history->failures);
     history->reason = auto_problem_of(failure->code, failure->message);
 }
@@ -192,7 +194,7 @@ void history_note_save(struct history *history, uint64_t version, unsigned cold_
 
 void history_note_failed_save(struct history *history, const struct error *failure, int64_t now)
 {
-    history_back_off(history, failure, now);
+    history_back_off(history, failure, failure->code, now);
 }
 
 bool history_note_failed_restore(struct history *history, uint64_t version,
@@ -203,7 +205,7 @@ bool history_note_failed_restore(struct history *history, uint64_t version,
     if (is_outdated_snapshot(failure->code)) {
         /* The pause counts from the save. So it delays nothing if a file changes every day. */
         if (history->version > 0 && !history->restored && !history->outdated)
-            history_back_off(history, failure, history->saved ? history->saved : now);
+            history_back_off(history, failure, NULL, history->saved ? history->saved : now);
         history->outdated = true;
         return true;
     }
@@ -212,7 +214,7 @@ bool history_note_failed_restore(struct history *history, uint64_t version,
         !(is_fault_of_snapshot(failure->code) || error_is(failure, "operation-lost")))
         return false;
     if (history->faults < AUTO_FAULTS && ++history->faults == AUTO_FAULTS)
-        history_back_off(history, failure, now);
+        history_back_off(history, failure, NULL, now);
     return history->faults == AUTO_FAULTS;
 }
 

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "unit.h"
+
+#include "programs/snapshotctl/auto/history.h"
+
+enum { NOW = 1800000000, DAY = 24 * 3600 };
+
+static struct error failure_of(const char *code)
+{
+    static char message[] = "It has failed";
+
+    return (struct error){.code = code, .message = message};
+}
+
+static bool may_save(const struct history *history, int64_t now)
+{
+    return history_check_save(history, &(struct history_siblings){0}, now, NULL) == 0;
+}
+
+static void failed_saves_wait_longer_each_time(void **state)
+{
+    static const int pauses[] = {0, 60, 240, 960, 3840, 15360, 21600, 21600};
+    const struct error failure = failure_of("criu-failed");
+    struct history history = {0};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof pauses / sizeof *pauses; i++) {
+        history_note_failed_save(&history, &failure, NOW);
+        assert_true(may_save(&history, NOW + pauses[i]));
+        assert_true(pauses[i] == 0 || !may_save(&history, NOW + pauses[i] - 1));
+    }
+    assert_true(may_save(&history, NOW - DAY)); /* the clock was set back */
+    history_note_restore(&history, 1);
+    history_note_failed_save(&history, &failure, NOW);
+    assert_true(may_save(&history, NOW));
+}
+
+static void a_lost_source_waits_at_once(void **state)
+{
+    const struct error failure = failure_of("source-asleep");
+    struct history history = {0};
+
+    (void)state;
+    history_note_failed_save(&history, &failure, NOW);
+    assert_false(may_save(&history, NOW + 959));
+    assert_true(may_save(&history, NOW + 960));
+}
+
+static void versions_that_are_never_restored_wait_from_their_save(void **state)
+{
+    const struct error failure = failure_of("file-changed");
+    struct history history = {0};
+
+    (void)state;
+    for (unsigned version = 1; version <= 3; version++) {
+        const int64_t saved = NOW + (int64_t)version * DAY;
+
+        history_note_save(&history, version, 20, saved);
+        /* A version counts once, however many starts find it outdated. */
+        assert_true(history_note_failed_restore(&history, version, &failure, saved + 1));
+        assert_true(history_note_failed_restore(&history, version, &failure, saved + 2));
+        assert_int_equal(history.failures, version);
+        assert_int_equal(may_save(&history, saved + 2), version == 1);
+        assert_true(may_save(&history, saved + DAY));
+    }
+}
+
+static void troubles_of_the_machine_replace_no_version(void **state)
+{
+    static const char *const codes[] = {"store-unreachable", "cuda-gpu-full", "disk-full",
+                                        "criu-missing", "interrupted"};
+    struct history history = {0};
+
+    (void)state;
+    history_note_save(&history, 1, 20, NOW);
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+        const struct error failure = failure_of(codes[i]);
+
+        assert_false(history_note_failed_restore(&history, 1, &failure, NOW));
+    }
+    assert_int_equal(history.faults, 0);
+}
+
+static void a_new_version_has_no_faults(void **state)
+{
+    const struct error failure = failure_of("canary-differs");
+    struct history history = {0};
+
+    (void)state;
+    for (unsigned i = 1; i <= AUTO_FAULTS; i++)
+        assert_int_equal(history_note_failed_restore(&history, 1, &failure, NOW), i == AUTO_FAULTS);
+    assert_true(may_save(&history, NOW));
+    assert_false(history_note_failed_restore(&history, 2, &failure, NOW));
+    assert_int_equal(history.faults, 1);
+}
+
+static void ids_of_the_label_and_of_users_are_not_ours(void **state)
+{
+    (void)state;
+    assert_true(is_id_of_command("auto-llama-server-0b388240af47eb2c-a9675981"));
+    assert_false(is_id_of_command("auto-0b388240af47-a9675981"));
+    assert_false(is_id_of_command("auto-llama"));
+    assert_false(is_id_of_command("auto-vllm-0b388240af47eb2c-a9675981-kept"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(failed_saves_wait_longer_each_time),
+        cmocka_unit_test(a_lost_source_waits_at_once),
+        cmocka_unit_test(versions_that_are_never_restored_wait_from_their_save),
+        cmocka_unit_test(troubles_of_the_machine_replace_no_version),
+        cmocka_unit_test(a_new_version_has_no_faults),
+        cmocka_unit_test(ids_of_the_label_and_of_users_are_not_ours),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
