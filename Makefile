@@ -5,7 +5,7 @@ PREFIX ?= /usr/local
 build: ## build into build/ (installs what is missing, as root)
 	@tools/build
 
-demo: build ## save and restore a demo server on this machine (as root)
+demo: build ## start a demo server twice: saved, then restored (as root)
 	@tools/demo
 
 check: ## the quick loop: units, simulations, the command line and a few restores (as root)

@@ -1,20 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The README's commands for one machine, with the real vLLM and SGLang on the processor (cpu/)."""
+"""The commands of the manual for one machine, with the real vLLM and SGLang on the processor (cpu/)."""
 import json
 import os
 import pathlib
 import re
 import shlex
+import shutil
 
 import pytest
+from auto_start import PORT, expect_restored, expect_saved, flip_memory
+from switcher import switch_under_load, use_programs_of_build
 
-from harness import contains, equal, run, stores, wait_until
+from harness import check, contains, equal, run, safetensors, stores, wait_until
 from harness.programs import SOURCE
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
 MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
 QUESTION = {"model": MODEL, "prompt": "The capital of France is", "max_tokens": 2, "temperature": 0, "logprobs": 3}
+SGLANG = ["sglang", "serve", "--model-path", MODEL, "--enable-memory-saver", "--device", "cpu", "--attention-backend",
+          "torch_native", "--sampling-backend", "pytorch", "--max-total-tokens", "2048"]
 
 
 def install(machine, engine):
@@ -31,9 +36,9 @@ def install(machine, engine):
     machine.timeout = 600
 
 
-def readme_commands():
-    """Their arguments, with a smaller model."""
-    example = re.search(r"(?ms)^snapshotctl run [^\n]* vllm serve .*?(?=^```)", (SOURCE / "README.md").read_text())[0]
+def commands_of(page):
+    """The arguments of its first example for vLLM, with a smaller model."""
+    example = re.search(r"(?ms)^snapshotctl run [^\n]* vllm serve .*?(?=^```)", (SOURCE / page).read_text())[0]
     return [shlex.split(re.sub(r"(?<=vllm serve )\S+", MODEL, line), comments=True)[1:]
             for line in example.splitlines()]
 
@@ -56,9 +61,43 @@ def save_and_restore(machine, source, checkpoint, restore):
             pathlib.Path(copy["log"]).read_text(errors="replace"))
 
 
+def test_vllm_with_the_flag(machine):
+    install(machine, "vllm")
+    (words,) = commands_of("README.md")
+    equal(words[:3], ["run", "--auto", "--"])
+    command = [*words[3:], "--port", PORT]
+
+    def expect_cold_once(why):
+        equal(expect_saved(machine, command, why=why), " Paris.")
+        equal(expect_restored(machine, command), " Paris.")
+
+    expect_cold_once("[snapshot-missing]")
+    flip_memory(machine)
+    expect_cold_once("[snapshot-damaged]")
+
+    weights, = machine.folder.glob("hub/*/snapshots/*/model.safetensors")
+    original = weights.resolve()
+    weights.unlink()
+    shutil.copy(original, weights)
+    safetensors.flip(weights, weights.stat().st_size - 2)
+    expect_cold_once("model.safetensors")
+
+    command += ["--max-model-len", "512"]
+    expect_cold_once("differs in the arguments")
+
+
+def test_a_switcher_between_two_of_vllm(machine):
+    install(machine, "vllm")
+    use_programs_of_build(machine, "src/programs/snapshotctl/snapshotctl")
+    texts, lines = switch_under_load(machine, {"Qwen/Qwen3-0.6B": MODEL, "Qwen/Qwen3-8B": MODEL})
+    print("\n".join(lines))
+    equal(texts, {"small": {" Paris."}, "large": {" Paris."}})
+    check(all(": restored " in line for line in lines[2:]), f"expected restores: {lines}")
+
+
 def test_vllm(machine):
     install(machine, "vllm")
-    start, *others = readme_commands()
+    start, *others = commands_of("docs/engines.md")
     notes, log = save_and_restore(machine, machine.must(*start), *others)
     equal(notes, "", "the notes")
     contains(log, "Restoring from a process checkpoint")
@@ -67,7 +106,7 @@ def test_vllm(machine):
 
 def test_vllm_without_sleep_mode(machine):
     install(machine, "vllm")
-    start, *others = readme_commands()
+    start, *others = commands_of("docs/engines.md")
     start.remove("--enable-sleep-mode")
     source = machine.must(*start)
     cold = wait_until(lambda: completion(8000), "an answer", machine.timeout, poll=1)
@@ -78,11 +117,17 @@ def test_vllm_without_sleep_mode(machine):
 def test_sglang(machine):
     install(machine, "sglang")
     machine.environment["SGLANG_ADMIN_API_KEY"] = "key-of-the-administrator"
-    start, *others = readme_commands()
-    source = machine.must(*start[:start.index("vllm")], "sglang", "serve", "--model-path", MODEL,
-                          "--enable-memory-saver", "--device", "cpu", "--attention-backend", "torch_native",
-                          "--sampling-backend", "pytorch", "--max-total-tokens", "2048")
+    start, *others = commands_of("docs/engines.md")
+    source = machine.must(*start[:start.index("vllm")], *SGLANG)
     notes, log = save_and_restore(machine, source, *others)
     equal(notes, "", "the notes")
     contains(log, "Restoring from a process checkpoint")
     equal(completion(30000)[0]["text"], " Paris.")
+
+
+def test_sglang_with_the_flag(machine):
+    """It sends requests to its own port before it is ready."""
+    install(machine, "sglang")
+    command = [*SGLANG, "--port", PORT]
+    equal(expect_saved(machine, command), " Paris.")
+    equal(expect_restored(machine, command), " Paris.")
