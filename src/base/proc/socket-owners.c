@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/text.h"
 #include "base/proc/parse.h"
 #include "base/proc/sockets.h"
 
@@ -92,4 +93,37 @@ void descriptor_owners_find_in(const char *prefix, const uint64_t *inodes, size_
     memset(ret_pids, 0, count * sizeof *ret_pids);
     for (size_t i = 0; count > 0 && i < tree->count; i++)
         (void)match_process(tree->processes[i].pid, prefix, inodes, count, ret_pids);
+}
+
+int chosen_sockets_read(pid_t root, bool (*is_chosen)(const struct socket_entry *, const void *),
+                        const void *context, struct chosen_sockets *sockets, struct error *error)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    const struct socket_table *table = &sockets->table;
+    int r = socket_table_read(root, &sockets->table, error);
+
+    if (r == 0)
+        r = process_tree_read(root, &tree, error);
+    if (r < 0)
+        return r;
+    sockets->inodes = allocate((table->count + 1) * sizeof *sockets->inodes);
+    sockets->owners = allocate((table->count + 1) * sizeof *sockets->owners);
+    for (size_t i = 0; i < table->count; i++) {
+        if (table->entries[i].inode != 0 && is_chosen(&table->entries[i], context))
+            sockets->inodes[sockets->count++] = table->entries[i].inode;
+    }
+    descriptor_owners_find_in("socket", sockets->inodes, sockets->count, &tree, sockets->owners);
+    return 0;
+}
+
+const struct socket_entry *chosen_socket_at(const struct chosen_sockets *sockets, size_t index)
+{
+    return socket_table_find(&sockets->table, sockets->inodes[index]);
+}
+
+void chosen_sockets_done(struct chosen_sockets *sockets)
+{
+    socket_table_done(&sockets->table);
+    free(sockets->inodes);
+    free(sockets->owners);
 }

@@ -89,6 +89,21 @@ void descriptor_owners_find(const char *prefix, const uint64_t *inodes, size_t c
 void descriptor_owners_find_in(const char *prefix, const uint64_t *inodes, size_t count,
                                const struct process_tree *tree, pid_t *ret_pids);
 
+/* Some sockets of a network namespace, and whether the processes of a tree have them. */
+struct chosen_sockets {
+    struct socket_table table;
+    uint64_t *inodes;
+    pid_t *owners; /* 0: not a process of the tree */
+    size_t count;
+};
+
+/* Reads those in the namespace of `root` that a process has open and `is_chosen` accepts. The
+ * caller releases `sockets` also after a failure. Errors: as of socket_table_read(). */
+int chosen_sockets_read(pid_t root, bool (*is_chosen)(const struct socket_entry *, const void *),
+                        const void *context, struct chosen_sockets *sockets, struct error *error);
+const struct socket_entry *chosen_socket_at(const struct chosen_sockets *sockets, size_t index);
+void chosen_sockets_done(struct chosen_sockets *sockets);
+
 /* The parsers, for tests. They append to `table` without sorting it, and modify `text`. */
 int socket_parse_messages(const void *data, size_t length, int type, struct socket_table *table,
                           bool *ret_done);

@@ -19,49 +19,10 @@ enum { IPV4_OFFSET = 12, PORTS_SHOWN_BYTES = 100 };
 static const struct in6_addr ipv4_any = {.s6_addr = {[10] = 0xff, 0xff}};
 static const struct in6_addr ipv4_loopback = {.s6_addr = {[10] = 0xff, 0xff, 127, 0, 0, 1}};
 
-/* The listening sockets in the network namespace of a workload. */
-struct listeners {
-    struct socket_table table;
-    uint64_t *inodes;
-    pid_t *owners; /* 0: not a process of the workload */
-    size_t count;
-};
-
-static void listeners_done(struct listeners *listeners)
+static bool is_stream_listener(const struct socket_entry *entry, const void *of_unix)
 {
-    socket_table_done(&listeners->table);
-    free(listeners->inodes);
-    free(listeners->owners);
-}
-
-static int listeners_read(pid_t root, bool unix_sockets, struct listeners *listeners,
-                          struct error *error)
-{
-    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
-    const struct socket_table *table = &listeners->table;
-    int r = socket_table_read(root, &listeners->table, error);
-
-    if (r == 0)
-        r = process_tree_read(root, &tree, error);
-    if (r < 0)
-        return r;
-    listeners->inodes = allocate((table->count + 1) * sizeof *listeners->inodes);
-    listeners->owners = allocate((table->count + 1) * sizeof *listeners->owners);
-    for (size_t i = 0; i < table->count; i++) {
-        const struct socket_entry *entry = &table->entries[i];
-
-        if (entry->state == SOCKET_LISTENING && entry->type == SOCK_STREAM && entry->inode != 0 &&
-            (entry->family == AF_UNIX) == unix_sockets)
-            listeners->inodes[listeners->count++] = entry->inode;
-    }
-    descriptor_owners_find_in("socket", listeners->inodes, listeners->count, &tree,
-                              listeners->owners);
-    return 0;
-}
-
-static const struct socket_entry *listener_at(const struct listeners *listeners, size_t index)
-{
-    return socket_table_find(&listeners->table, listeners->inodes[index]);
+    return entry->state == SOCKET_LISTENING && entry->type == SOCK_STREAM &&
+           (entry->family == AF_UNIX) == *(const bool *)of_unix;
 }
 
 static bool is_bound_to(const struct socket_entry *listener, const void *host)
@@ -84,12 +45,13 @@ static struct in6_addr host_of_listener(const struct socket_entry *listener)
 
 /* Whether the kernel may give the connection to a process outside the workload: one that shares the
  * address (SO_REUSEPORT), such as another copy, or has a more exact one. */
-static bool has_rival_listener(const struct listeners *listeners, const struct socket_entry *own)
+static bool has_rival_listener(const struct chosen_sockets *listeners,
+                               const struct socket_entry *own)
 {
     struct in6_addr host = host_of_listener(own);
 
     for (size_t i = 0; i < listeners->count; i++) {
-        const struct socket_entry *other = listener_at(listeners, i);
+        const struct socket_entry *other = chosen_socket_at(listeners, i);
 
         if (listeners->owners[i] == 0 && other->local_port == own->local_port &&
             (is_bound_to(other, &host) || is_bound_to(other, own->local) ||
@@ -100,13 +62,14 @@ static bool has_rival_listener(const struct listeners *listeners, const struct s
 }
 
 /* Returns their number. `*last` is one of them. */
-static size_t list_own_ports(const struct listeners *listeners, struct buffer *list, uint16_t *last)
+static size_t list_own_ports(const struct chosen_sockets *listeners, struct buffer *list,
+                             uint16_t *last)
 {
     uint8_t seen[(UINT16_MAX + 1) / 8] = {0};
     size_t count = 0;
 
     for (size_t i = 0; i < listeners->count; i++) {
-        uint16_t port = listener_at(listeners, i)->local_port;
+        uint16_t port = chosen_socket_at(listeners, i)->local_port;
 
         if (listeners->owners[i] == 0 || seen[port / 8] >> port % 8 & 1)
             continue;
@@ -117,7 +80,8 @@ static size_t list_own_ports(const struct listeners *listeners, struct buffer *l
     return count;
 }
 
-static int report_silent_port(const struct listeners *listeners, uint16_t port, struct error *error)
+static int report_silent_port(const struct chosen_sockets *listeners, uint16_t port,
+                              struct error *error)
 {
     CLEANUP(buffer_done) struct buffer list = BUFFER_INIT(PORTS_SHOWN_BYTES);
     size_t count = list_own_ports(listeners, &list, &(uint16_t){0});
@@ -127,13 +91,13 @@ static int report_silent_port(const struct listeners *listeners, uint16_t port, 
                      count ? ", only on " : "", count ? list.data : "");
 }
 
-static int choose_tcp_host(const struct listeners *listeners, struct hook_address *address,
+static int choose_tcp_host(const struct chosen_sockets *listeners, struct hook_address *address,
                            struct error *error)
 {
     bool found = false, shared = false;
 
     for (size_t i = 0; i < listeners->count; i++) {
-        const struct socket_entry *listener = listener_at(listeners, i);
+        const struct socket_entry *listener = chosen_socket_at(listeners, i);
         struct in6_addr host = host_of_listener(listener);
 
         /* A link-local address is incomplete without its interface. */
@@ -155,7 +119,7 @@ static int choose_tcp_host(const struct listeners *listeners, struct hook_addres
                      "A process outside the workload also listens on port %u", address->port);
 }
 
-static int find_only_port(const struct listeners *listeners, uint16_t *ret_port,
+static int find_only_port(const struct chosen_sockets *listeners, uint16_t *ret_port,
                           struct error *error)
 {
     CLEANUP(buffer_done) struct buffer list = BUFFER_INIT(PORTS_SHOWN_BYTES);
@@ -173,13 +137,13 @@ static int find_only_port(const struct listeners *listeners, uint16_t *ret_port,
     return 0;
 }
 
-static int check_unix_listener(const struct listeners *listeners, const char *name,
+static int check_unix_listener(const struct chosen_sockets *listeners, const char *name,
                                struct error *error)
 {
     CLEANUP(free_ptr) char *shown = printable_copy(name, strlen(name), sizeof(struct sockaddr_un));
 
     for (size_t i = 0; i < listeners->count; i++) {
-        if (listeners->owners[i] != 0 && text_equal(listener_at(listeners, i)->name, name) &&
+        if (listeners->owners[i] != 0 && text_equal(chosen_socket_at(listeners, i)->name, name) &&
             strlen(name) < sizeof((struct sockaddr_un *)NULL)->sun_path)
             return 0;
     }
@@ -191,7 +155,7 @@ int hook_address_find(const struct hook_attempt *attempt, struct hook_address *r
                       struct error *error)
 {
     const json_t *http = json_object_get(attempt->action, "http");
-    CLEANUP(listeners_done) struct listeners listeners = {0};
+    CLEANUP(chosen_sockets_done) struct chosen_sockets listeners = {0};
     struct hook_address address = {.socket = json_string_value(json_object_get(http, "socket")),
                                    .port =
                                        (uint16_t)json_integer_value(json_object_get(http, "port"))};
@@ -201,7 +165,8 @@ int hook_address_find(const struct hook_attempt *attempt, struct hook_address *r
         address.socket = attempt->target->socket;
         address.port = (uint16_t)attempt->target->port;
     }
-    r = listeners_read(attempt->target->pid, address.socket != NULL, &listeners, error);
+    r = chosen_sockets_read(attempt->target->pid, is_stream_listener,
+                            &(bool){address.socket != NULL}, &listeners, error);
     if (r == 0 && !address.socket && address.port == 0)
         r = find_only_port(&listeners, &address.port, error);
     if (r == 0)

@@ -223,6 +223,30 @@ static int set_up_gate(struct port_gate *gate)
     return r < 0 ? r : create_gate_table(gate);
 }
 
+static bool listens_on_port(const struct socket_entry *entry, const void *port)
+{
+    return entry->family != AF_UNIX && entry->type == SOCK_STREAM &&
+           entry->state == SOCKET_LISTENING && entry->local_port == *(const uint16_t *)port;
+}
+
+static void add_foreign_listener(struct port_gate *gate, uint64_t inode)
+{
+    if (gate->foreign_count < PORT_GATE_FOREIGN_MAXIMUM)
+        gate->foreign[gate->foreign_count++] = inode;
+}
+
+/* Their programs may be in a pid namespace that this process can't see. */
+static void find_earlier_listeners(struct port_gate *gate)
+{
+    CLEANUP(chosen_sockets_done) struct chosen_sockets sockets = {0};
+
+    (void)chosen_sockets_read(getpid(), listens_on_port, &gate->port, &sockets, NULL);
+    for (size_t i = 0; i < sockets.count; i++) {
+        if (sockets.owners[i] == 0)
+            add_foreign_listener(gate, sockets.inodes[i]);
+    }
+}
+
 int port_gate_close(struct port_gate *gate, uint16_t port, struct error *error)
 {
     struct port_gate closed = {.port = port};
@@ -230,6 +254,7 @@ int port_gate_close(struct port_gate *gate, uint16_t port, struct error *error)
 
     if (gate->packets >= 0 && gate->port == port)
         return 0;
+    find_earlier_listeners(&closed);
     r = set_up_gate(&closed);
     if (r < 0) {
         close_fd(&closed.table);
@@ -301,42 +326,10 @@ static size_t receive_packets(int socket, struct first_packet packets[PACKETS_AT
     return count;
 }
 
-/* The sockets that listen on a port, or are connecting to it. */
-struct port_sockets {
-    struct socket_table table;
-    uint64_t *inodes;
-    pid_t *owners; /* 0: not a process of the tree */
-    size_t count;
-};
-
-static void port_sockets_done(struct port_sockets *sockets)
+static bool listens_or_connects(const struct socket_entry *entry, const void *port)
 {
-    socket_table_done(&sockets->table);
-    free(sockets->inodes);
-    free(sockets->owners);
-}
-
-/* After a failure there are none. */
-static struct port_sockets port_sockets_read(pid_t root, uint16_t port)
-{
-    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
-    struct port_sockets sockets = {0};
-
-    (void)socket_table_read(root, &sockets.table, NULL);
-    sockets.inodes = allocate((sockets.table.count + 1) * sizeof *sockets.inodes);
-    sockets.owners = allocate((sockets.table.count + 1) * sizeof *sockets.owners);
-    for (size_t i = 0; i < sockets.table.count; i++) {
-        const struct socket_entry *entry = &sockets.table.entries[i];
-
-        if (entry->family != AF_UNIX && entry->type == SOCK_STREAM && entry->inode != 0 &&
-            ((entry->state == SOCKET_LISTENING && entry->local_port == port) ||
-             (entry->state == SOCKET_SYN_SENT && entry->remote_port == port)))
-            sockets.inodes[sockets.count++] = entry->inode;
-    }
-    if (sockets.count > 0 && process_tree_read(root, &tree, NULL) < 0)
-        sockets.count = 0;
-    descriptor_owners_find_in("socket", sockets.inodes, sockets.count, &tree, sockets.owners);
-    return sockets;
+    return listens_on_port(entry, port) ||
+           (entry->state == SOCKET_SYN_SENT && entry->remote_port == *(const uint16_t *)port);
 }
 
 static bool listener_takes(const struct socket_entry *listener, const uint8_t address[16])
@@ -353,15 +346,35 @@ static bool listener_takes(const struct socket_entry *listener, const uint8_t ad
            (is_ipv4 && memcmp(listener->local, any_ipv4, sizeof any) == 0);
 }
 
+/* It is not enough that no descendant has it. A process that is being killed shows no descriptors,
+ * and CRIU passes sockets in messages. */
+static bool is_foreign_listener(struct port_gate *gate, uint64_t inode)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    pid_t owner = 0;
+
+    for (size_t i = 0; i < gate->foreign_count; i++) {
+        if (gate->foreign[i] == inode)
+            return true;
+    }
+    if (process_tree_read(getpid(), &tree, NULL) == 0)
+        descriptor_owners_find("socket", &inode, 1, &tree, &owner);
+    if (owner != 0)
+        add_foreign_listener(gate, inode);
+    return owner != 0;
+}
+
 /* Without any listener it is refused, too: the workload may listen by the time that it passes. */
-static bool packet_may_pass(const struct port_sockets *sockets, const struct first_packet *packet)
+static bool packet_may_pass(struct port_gate *gate, const struct chosen_sockets *sockets,
+                            const struct first_packet *packet)
 {
     for (size_t i = 0; i < sockets->count; i++) {
-        const struct socket_entry *entry = socket_table_find(&sockets->table, sockets->inodes[i]);
+        const struct socket_entry *entry = chosen_socket_at(sockets, i);
         const bool is_own = sockets->owners[i] != 0;
 
         if (entry->state == SOCKET_LISTENING
-                ? !is_own && listener_takes(entry, packet->destination)
+                ? !is_own && listener_takes(entry, packet->destination) &&
+                      is_foreign_listener(gate, entry->inode)
                 : is_own && entry->local_port == packet->source_port &&
                       memcmp(entry->local, packet->source, sizeof entry->local) == 0)
             return true;
@@ -403,16 +416,16 @@ void port_gate_answer(struct port_gate *gate)
     struct first_packet packets[PACKETS_AT_ONCE];
     /* First, so that the sockets of their clients exist when the table is read. */
     const size_t count = receive_packets(gate->packets, packets);
-    CLEANUP(port_sockets_done) struct port_sockets sockets = {0};
+    CLEANUP(chosen_sockets_done) struct chosen_sockets sockets = {0};
 
     if (count > 0)
-        sockets = port_sockets_read(getpid(), gate->port);
+        (void)chosen_sockets_read(getpid(), listens_or_connects, &gate->port, &sockets, NULL);
     if (port_gate_timeout(gate) == 0)
         answer_waiting_packets(gate, false);
     if (gate->waiting_count == 0)
         gate->refusal_usec = clock_now_usec() + REFUSAL_MSEC * UINT64_C(1000);
     for (size_t i = 0; i < count; i++) {
-        const bool passes = packet_may_pass(&sockets, &packets[i]);
+        const bool passes = packet_may_pass(gate, &sockets, &packets[i]);
 
         if (passes || gate->waiting_count == PORT_GATE_WAITING_MAXIMUM)
             send_verdict(gate, packets[i].id, passes);
@@ -440,11 +453,11 @@ void port_gate_open(struct port_gate *gate)
 
 bool tree_listens_on(pid_t root, uint16_t port)
 {
-    CLEANUP(port_sockets_done) struct port_sockets sockets = port_sockets_read(root, port);
+    CLEANUP(chosen_sockets_done) struct chosen_sockets sockets = {0};
 
+    (void)chosen_sockets_read(root, listens_on_port, &port, &sockets, NULL);
     for (size_t i = 0; i < sockets.count; i++) {
-        if (sockets.owners[i] != 0 &&
-            socket_table_find(&sockets.table, sockets.inodes[i])->state == SOCKET_LISTENING)
+        if (sockets.owners[i] != 0)
             return true;
     }
     return false;

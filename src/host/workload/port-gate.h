@@ -16,7 +16,7 @@
 
 #include "base/basic/error.h"
 
-enum { PORT_GATE_WAITING_MAXIMUM = 64 };
+enum { PORT_GATE_WAITING_MAXIMUM = 64, PORT_GATE_FOREIGN_MAXIMUM = 64 };
 
 struct port_gate {
     int packets; /* -1: the gate is open */
@@ -27,6 +27,8 @@ struct port_gate {
     uint32_t waiting[PORT_GATE_WAITING_MAXIMUM];
     size_t waiting_count;
     uint64_t refusal_usec;
+    uint64_t foreign[PORT_GATE_FOREIGN_MAXIMUM]; /* inodes of other programs' listeners */
+    size_t foreign_count;
 };
 
 #define PORT_GATE_INIT ((struct port_gate){.packets = -1, .table = -1})
