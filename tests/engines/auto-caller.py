@@ -2,6 +2,7 @@
 """To its caller, `snapshotctl run --auto` is the program, whatever goes wrong in Stasis (docs/one-flag.md)."""
 import contextlib
 import os
+import shlex
 import shutil
 import signal
 import socket
@@ -121,8 +122,32 @@ def test_a_second_start_on_the_port_does_not_hurt_the_first(machine):
     second.process.send_signal(signal.SIGCONT)
     equal(second.process.wait(), 1, "the status of an engine whose port is taken")
     contains(second.line(), "[address-taken]")
+    for _ in range(3):
+        equal(Start(machine, vllm()).process.wait(), 1)
     equal(first.stop(), 0)
     expect_restored(machine, vllm())
+
+
+def test_the_port_of_a_copy_that_is_being_killed_stays_closed(machine):
+    # When its first thread has ended, a process shows no descriptors, although its sockets still listen.
+    (machine.folder / "profile.yaml").write_text(f"port: {PORT}\nready: [{{file: {{path: {machine.folder}/never}}}}]")
+    program_text = (f"import ctypes, socket, threading, time; server = socket.create_server(('127.0.0.1', {PORT}))\n"
+                    "threading.Thread(target=time.sleep, args=[600]).start(); ctypes.CDLL(None).syscall(60, 0)")
+    start = Start(machine, ["/usr/bin/python3", "-c", program_text], "--profile", "profile.yaml")
+    start.wait_for(lambda: any("(python3) Z " in read(f"/proc/{pid}/stat") for pid in tree(start.process.pid)),
+                   "the end of its first thread")
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("127.0.0.1", PORT))
+
+
+def test_what_the_command_leaves_behind_is_ended(machine):
+    command = ["sh", "-c", f"{shlex.join(vllm())}; echo not reached"]
+    for way in (", and saved ", "restored "):
+        start = Start(machine, command)
+        contains(start.line(), way)
+        equal(start.stop(), -signal.SIGTERM)
+        equal(request("/health"), None)
+    equal(Start(machine, ["sh", "-c", "sleep 600 & exit 4"]).process.wait(), 4)
 
 
 def test_sigterm_ends_a_start_at_any_stage(machine):
@@ -132,7 +157,7 @@ def test_sigterm_ends_a_start_at_any_stage(machine):
         start = Start(machine, command)
         start.wait_for(lambda start=start: "GET /health" in read(start.output), "a request for its health")
         equal(start.stop(), 0)
-        check("auto-backoff" not in start.line() and "and saved" not in start.line(), start.line())
+        contains(start.line(), "Not saved: Stopped by signal 15 (Terminated) [interrupted]")
     (machine.folder / "loading").unlink()
 
     start = Start(machine, command, variables={"STASIS_FAULT": "capture-publish:stop"})
@@ -187,9 +212,11 @@ def test_the_program_serves_after_its_save_was_killed(machine, moment):
     check("started again" not in line, line)
 
 
-@pytest.mark.parametrize("arguments, code", [(["--test-spoils"], "canary-differs"), (["--test-breaks"], "source-asleep"),
-                                             (["--test-faults", "faults"], "workload-ended")],
-                         ids=["spoiled", "asleep", "crashed"])
+@pytest.mark.parametrize("arguments, code", [
+    (["--test-spoils"], "canary-differs"),
+    (["--test-breaks"], "source-asleep"),
+    (["--test-faults", "faults"], "workload-ended"),
+], ids=["spoiled", "asleep", "crashed"])
 def test_a_source_that_its_save_has_hurt_is_started_again(machine, arguments, code):
     healthy = expect_saved(machine, vllm())
     (machine.folder / "faults").write_text("exit /checkpoint/prepare\n")
@@ -236,6 +263,17 @@ def test_a_program_without_a_port_says_by_a_file_that_it_is_ready(machine):
         (machine.folder / "go").unlink()
 
 
+def test_a_job_that_ends_during_its_save_runs_once(machine):
+    (machine.folder / "profile.yaml").write_text(f"ready: [{{file: {{path: {machine.folder}/loaded}}}}]")
+    start = Start(machine, ["sh", "-c", ": >loaded; until [ -e go ]; do sleep 0.01; done; echo result"],
+                  "--profile", "profile.yaml", variables={"STASIS_FAULT": "hooks-prepared:stop"})
+    attempt = await_stopped_attempt(start)
+    (machine.folder / "go").touch()
+    wait_until(lambda: not running(machine), "the end of the job")
+    os.kill(attempt, signal.SIGCONT)
+    equal((start.process.wait(), read(start.output)), (0, "result\n"))
+
+
 def test_without_root_it_is_the_plain_program(machine):
     snapshotctl, server = (shutil.copy(program(name), machine.folder)
                            for name in ("src/programs/snapshotctl/snapshotctl", "tests/engines/vllm"))
@@ -243,7 +281,7 @@ def test_without_root_it_is_the_plain_program(machine):
     with subprocess.Popen([*nobody, server, "serve", "tiny", "--port", str(PORT)], stdout=subprocess.DEVNULL,
                           stderr=subprocess.PIPE, text=True) as process:
         machine.callers.append(process)
-        contains(process.stderr.readline(), "started cold after ", "[not-root]")
+        contains(process.stderr.readline(), "started cold with a delay of ", "[not-root]")
         equal(wait_until(lambda: request("/health"), "an answer")[0], 200)
         process.terminate()
     done = run(*nobody, "--env", "A=b", "--cwd", "/usr", "sh", "-c", "echo $A $PWD; exit 3", check=False)

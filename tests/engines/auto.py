@@ -54,6 +54,12 @@ def test_another_start_has_a_snapshot_of_its_own(machine, part, arguments, optio
     expect_restored(machine, first, *same)
 
 
+@pytest.mark.parametrize("setting", ["umask 077", "ulimit -Sn 999"])
+def test_a_copy_would_lack_a_new_setting(machine, setting):
+    expect_saved(machine, vllm())
+    expect_saved(machine, vllm(), before=["sh", "-c", f'{setting}; exec "$@"', "sh"], why="umask, nice value or limits")
+
+
 def test_a_link_to_another_release_is_another_program(machine):
     for release in "12":
         (machine.folder / release).mkdir()
@@ -149,7 +155,8 @@ def test_a_new_machine_starts_from_the_store(machine, server):
         expect_saved(machine, *on_machine("third"), why="[snapshot-damaged]")
         equal(expect_restored(machine, *on_machine("fourth")), text)
         equal([version for _, version in snapshots(machine, "--store", store.url)], ["2"])
-    expect_unsaved(machine, *on_machine("first"), why="Not restored or saved: ", variables={"STASIS_STORE_TIMEOUT": "1"})
+    expect_unsaved(machine, *on_machine("first"), why="Not restored or saved: ",
+                   variables={"STASIS_STORE_TIMEOUT": "1"})
 
 
 def test_unused_snapshots_are_removed_within_the_quota(machine):
@@ -199,7 +206,12 @@ def test_detach_returns_when_the_program_serves(machine):
         contains(done.stderr, f"snapshotctl: {way}")
         equal(request("/health")[0], 200)
         contains(pathlib.Path(json.loads(done.stdout)["log"]).read_text(), "GET /health")
-        machine.must("stop", "llm")
+        equal("snapshot" in json.loads(done.stdout), way == "restored ", done.stdout)
+        contains(machine.call("run", "--auto", "--detach", "--", *vllm()).stdout, "workload-ended")  # its port is taken
+        equal(machine.call("stop", "llm").stderr, "")
+    machine.environment["STASIS_CRIU"] = "/absent"
+    machine.must("run", "--auto", "--detach", "--", "sh", "-c", f"sleep 1; exec {shlex.join(vllm())}")
+    equal(request("/health")[0], 200)
     contains(machine.call("run", "--auto", "--detach", "--engine", "vllm", "--", "false").stdout, "workload-ended")
 
 

@@ -107,5 +107,6 @@ def expect_restored(machine, command, *options, **more):
 def expect_unsaved(machine, command, *options, why, **more):
     """Returns the line."""
     line, _ = serve_once(machine, command, *options, **more)
-    contains(line, "started cold after ", why)
+    contains(line, "started cold ", why)
+    check(", and saved " not in line, f"expected no snapshot, seen: {line}")
     return line

@@ -126,7 +126,7 @@ def test_sglang(machine):
 
 
 def test_sglang_with_the_flag(machine):
-    """It sends requests to its own port before it is ready."""
+    # It sends requests to its own port before it is ready.
     install(machine, "sglang")
     command = [*SGLANG, "--port", PORT]
     equal(expect_saved(machine, command), " Paris.")

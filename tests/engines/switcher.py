@@ -93,7 +93,8 @@ def switch_under_load(machine, replaced):
 
     with concurrent.futures.ThreadPoolExecutor(2 * len(texts)) as pool:
         try:
-            for client in concurrent.futures.as_completed([pool.submit(ask_all_the_time, name) for name in [*texts] * 2]):
+            clients = [pool.submit(ask_all_the_time, name) for name in [*texts] * 2]
+            for client in concurrent.futures.as_completed(clients):
                 client.result()
         finally:
             switcher.switches = SWITCHES

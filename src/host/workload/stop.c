@@ -39,9 +39,7 @@ static bool has_ended_within(int supervisor, unsigned timeout_msec)
     return fd_wait(supervisor, POLLIN, timeout_msec < INT_MAX ? (int)timeout_msec : INT_MAX) == 0;
 }
 
-/* Sends a signal to all processes except the supervisor. It adopts orphans, waits for the last
- * process and records how the workload ended. */
-static void signal_all(const struct workload *workload, int number)
+void workload_signal_all(const struct workload *workload, int number)
 {
     struct process_tree tree = PROCESS_TREE_INIT;
 
@@ -62,14 +60,14 @@ static void request_end(const struct workload *workload)
     if ((workload->main > 0 && kill(workload->main, SIGTERM) == 0) ||
         (workload->root > 0 && kill(workload->root, SIGTERM) == 0))
         return;
-    signal_all(workload, SIGTERM);
+    workload_signal_all(workload, SIGTERM);
 }
 
 /* Repeats the kill, because a process may fork between the scan and the signal. */
 static bool kill_until_ended(int supervisor, const struct workload *workload)
 {
     for (unsigned waited = 0; waited < KILL_TIMEOUT_MSEC; waited += KILL_STEP_MSEC) {
-        signal_all(workload, SIGKILL);
+        workload_signal_all(workload, SIGKILL);
         if (has_ended_within(supervisor, KILL_STEP_MSEC))
             return true;
     }
@@ -92,7 +90,7 @@ static bool end_politely(int supervisor, const struct workload *workload, unsign
     if (main >= 0 && !has_ended_within(main, timeout_msec))
         return false;
     if (main >= 0 && !has_ended_within(supervisor, timeout_msec / 2))
-        signal_all(workload, SIGTERM);
+        workload_signal_all(workload, SIGTERM);
     passed = (clock_now_usec() - begun) / 1000;
     return has_ended_within(supervisor,
                             passed < timeout_msec ? timeout_msec - (unsigned)passed : 0);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/basic/error.h"
+#include "host/records/workloads.h"
 
 /* Sends SIGTERM to the main process of a workload, or to all others if that has ended, and kills
  * all its processes after `timeout_msec`. Returns once all have ended. Errors:
@@ -10,3 +11,7 @@ int workload_stop(const char *state, const char *name, unsigned timeout_msec, st
 
 /* Waits up to ten seconds for each workload whose supervisor is exiting, and so kills it. */
 void workloads_await_ending(const char *state);
+
+/* Sends a signal to all processes of a running workload except the supervisor. That adopts orphans,
+ * waits for the last process and records how the workload ended. */
+void workload_signal_all(const struct workload *workload, int number);

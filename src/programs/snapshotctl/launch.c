@@ -55,9 +55,9 @@ void launch_announce(const struct invocation *invocation, const struct workload 
     CLEANUP(free_ptr) char *log = workload_path(invocation->root, workload->name, "log");
 
     if (invocation->json)
-        print_json_object(stdout,
-                          json_build("{ss si ss ss}", "name", workload->name, "pid",
-                                     (int)workload->main, "log", log, "stdio", workload->stdio));
+        print_json_object(stdout, json_build("{ss si ss ss ss*}", "name", workload->name, "pid",
+                                             (int)workload->main, "log", log, "stdio",
+                                             workload->stdio, "snapshot", workload->snapshot));
     else
         (void)printf("%s\n", workload->name);
     (void)fflush(stdout);

@@ -15,7 +15,8 @@
 /* How far a save has come. */
 enum attempt_stage {
     ATTEMPT_BEGUN,
-    ATTEMPT_WAITING,  /* for the source to get ready: from here on, the attempt may delay it */
+    ATTEMPT_WAITING, /* for the source to get ready: from here on, the attempt may delay it */
+    ATTEMPT_WARM,
     ATTEMPT_PREPARED, /* the source may be unfit to serve */
     ATTEMPT_AWAKE,    /* it serves again */
 };

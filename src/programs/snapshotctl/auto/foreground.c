@@ -7,13 +7,19 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <sys/timerfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "host/workload/stop.h"
 #include "programs/snapshotctl/signals.h"
 
-enum { STATUS_OF_SIGNALS = 128, OWN_WAITS = 3 };
+enum { STATUS_OF_SIGNALS = 128, OWN_WAITS = 5 };
+
+/* For the processes that remain after the command. It may have sent them SIGTERM itself, and some
+ * programs skip their cleanup at the second. */
+enum { TERMINATE_SECONDS = 1, KILL_SECONDS = 10 };
 
 static int catch_foreground_signals(struct foreground *foreground)
 {
@@ -39,6 +45,9 @@ static int open_owner(struct foreground *foreground)
     owner->process = (int)syscall(SYS_pidfd_open, getpid(), 0);
     if (owner->process < 0)
         return -errno;
+    foreground->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (foreground->timer < 0)
+        return -errno;
     owner->output = relay_open(&foreground->output);
     if (owner->output < 0)
         return owner->output;
@@ -56,7 +65,9 @@ int foreground_begin(struct foreground *foreground, const char *state, bool atta
                                       .owner = {-1, -1, -1},
                                       .output = relay_new(STDOUT_FILENO),
                                       .errors = relay_new(STDERR_FILENO),
-                                      .interrupted = -1};
+                                      .interrupted = -1,
+                                      .command = -1,
+                                      .timer = -1};
     (void)sigprocmask(SIG_BLOCK, NULL, &foreground->former_mask);
     r = catch_foreground_signals(foreground);
     if (r == 0 && prctl(PR_SET_CHILD_SUBREAPER, 1UL) < 0)
@@ -92,12 +103,58 @@ static void pass_to_workload(const struct foreground *foreground,
         signal_pass(foreground->state, foreground->name, information);
 }
 
+/* 0 stops it. */
+static void set_leftover_timer(const struct foreground *foreground, time_t seconds)
+{
+    (void)timerfd_settime(foreground->timer, 0, &(struct itimerspec){.it_value.tv_sec = seconds},
+                          NULL);
+}
+
+static void watch_command(struct foreground *foreground)
+{
+    CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+
+    close_fd(&foreground->command);
+    foreground->terminated = false;
+    if (!foreground->attached ||
+        workload_load_living(foreground->state, foreground->name, &workload, NULL) < 0)
+        return;
+    foreground->command = workload.main > 0 ? (int)syscall(SYS_pidfd_open, workload.main, 0) : -1;
+    set_leftover_timer(foreground, workload.main > 0 ? 0 : TERMINATE_SECONDS);
+}
+
+/* First, so that no workload is saved that has begun to end. Only once, because a second signal
+ * would not let the child undo its work. */
+static void interrupt_child(struct foreground *foreground)
+{
+    if (foreground->interrupted >= 0)
+        (void)syscall(SYS_pidfd_send_signal, foreground->interrupted, SIGTERM, NULL, 0);
+    foreground->interrupted = -1;
+}
+
+/* A script dies of SIGTERM, and leaves the server that it has started. A caller that has asked for
+ * the end decides itself how long that may take. */
+static void end_leftovers(struct foreground *foreground)
+{
+    CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+    const bool kills = foreground->terminated;
+
+    set_leftover_timer(foreground, kills || foreground->ending ? 0 : KILL_SECONDS);
+    foreground->terminated = true;
+    if (foreground->ended ||
+        workload_load_living(foreground->state, foreground->name, &workload, NULL) < 0)
+        return;
+    interrupt_child(foreground);
+    workload_signal_all(&workload, kills ? SIGKILL : SIGTERM);
+}
+
 void foreground_follow(struct foreground *foreground, const char *name, pid_t supervisor)
 {
     free(foreground->name);
     foreground->name = text_copy(name);
     foreground->supervisor = supervisor;
     foreground->ended = false;
+    watch_command(foreground);
     reap_descendants(foreground);
     if (foreground->ending)
         pass_to_workload(foreground,
@@ -118,11 +175,7 @@ static void receive_signal(struct foreground *foreground)
     }
     (void)sigaddset(&foreground->received, number);
     if (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT) {
-        /* First, so that no workload is saved that has begun to end. Only once, because a second
-         * signal would not let the child undo its work. */
-        if (foreground->interrupted >= 0)
-            (void)syscall(SYS_pidfd_send_signal, foreground->interrupted, SIGTERM, NULL, 0);
-        foreground->interrupted = -1;
+        interrupt_child(foreground);
         foreground->ending = foreground->ending ? foreground->ending : number;
     }
     pass_to_workload(foreground, &information);
@@ -134,7 +187,9 @@ void foreground_wait(struct foreground *foreground, struct pollfd *others, size_
     struct pollfd waits[OWN_WAITS + FOREGROUND_OTHERS_MAXIMUM] = {
         {.fd = foreground->signals, .events = POLLIN},
         relay_wait(&foreground->output),
-        relay_wait(&foreground->errors)};
+        relay_wait(&foreground->errors),
+        {.fd = foreground->command, .events = POLLIN},
+        {.fd = foreground->timer, .events = POLLIN}};
 
     for (size_t i = 0; i < count; i++)
         waits[OWN_WAITS + i] = others[i];
@@ -147,6 +202,12 @@ void foreground_wait(struct foreground *foreground, struct pollfd *others, size_
         relay_step(&foreground->output);
     if (waits[2].revents)
         relay_step(&foreground->errors);
+    if (waits[3].revents) {
+        close_fd(&foreground->command);
+        set_leftover_timer(foreground, TERMINATE_SECONDS);
+    }
+    if (waits[4].revents)
+        end_leftovers(foreground);
 }
 
 void foreground_await_end(struct foreground *foreground)
@@ -209,6 +270,8 @@ void foreground_done(struct foreground *foreground)
     close_fd(&foreground->owner.output);
     close_fd(&foreground->owner.errors);
     close_fd(&foreground->signals);
+    close_fd(&foreground->command);
+    close_fd(&foreground->timer);
     free(STEAL_PTR(foreground->name));
     (void)prctl(PR_SET_CHILD_SUBREAPER, 0UL);
     while (waitpid(-1, NULL, WNOHANG) > 0) {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Makes this process stand in for a workload: it passes on its output and the signals for it, and
- * ends like it. The workload is killed if this process is. Orphans of its descendants become its
- * children, so it also works as the first process of a container.
+ * ends like it. What its command leaves behind is ended. The workload is killed if this process is.
+ * Orphans of its descendants become its children, so it also works as the first process of a
+ * container.
  */
 #pragma once
 
@@ -24,6 +25,9 @@ struct foreground {
     int interrupted; /* pidfd of a child that gets SIGTERM before the workload gets such a signal */
     char *name;      /* of the workload; NULL: there is none yet */
     pid_t supervisor;
+    int command;     /* pidfd, while it runs */
+    int timer;       /* after its end, for the processes that remain */
+    bool terminated; /* these have got SIGTERM */
     bool ended;
     int status; /* of the workload that has ended */
 };

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -67,24 +69,17 @@ static void add_digest(json_t *parts, const char *name, json_t *value)
     json_decref(value);
 }
 
-/* Returns the value that a variable has in the end, or NULL. */
-static const char *add_variable_digests(json_t *parts, const json_t *environment,
-                                        const char *wanted)
+static void add_variable_digests(json_t *parts, const json_t *environment)
 {
-    const char *found = NULL;
-
     for (size_t i = 0; i < json_array_size(environment); i++) {
         const char *assignment = json_string_value(json_array_get(environment, i));
-        const int length = (int)strcspn(assignment, "=");
-        CLEANUP(free_ptr) char *name = text_format("%.*s", length, assignment);
+        CLEANUP(free_ptr)
+        char *name = text_format("%.*s", (int)strcspn(assignment, "="), assignment);
         CLEANUP(free_ptr) char *part = text_format("the variable %s", name);
 
         if (!variable_differs_by_design(name))
             add_digest(parts, part, json_build_name(assignment));
-        if (assignment[length] && text_equal(name, wanted))
-            found = assignment + length + 1;
     }
-    return found;
 }
 
 /* A link that now leads to another release is no change of a file, so its target is in the id. */
@@ -115,13 +110,35 @@ static json_t *describe_user(const struct workload_user *user)
     return ids;
 }
 
+/* A copy has those of its source. Other limits follow from the size of the machine's memory, which
+ * may differ at each boot. */
+static json_t *describe_inherited_settings(void)
+{
+    static const int resources[] = {RLIMIT_NOFILE, RLIMIT_STACK, RLIMIT_AS,
+                                    RLIMIT_DATA,   RLIMIT_FSIZE, RLIMIT_CORE};
+    const mode_t mask = umask(0);
+    json_t *settings = json_build("[ii]", (int)mask, getpriority(PRIO_PROCESS, 0));
+    struct rlimit limit = {0};
+
+    (void)umask(mask);
+    for (size_t i = 0; i < sizeof resources / sizeof *resources; i++) {
+        (void)getrlimit(resources[i], &limit);
+        (void)json_array_append_new(settings, json_integer((json_int_t)limit.rlim_cur));
+    }
+    (void)getrlimit(RLIMIT_MEMLOCK, &limit);
+    (void)json_array_append_new(settings, json_boolean(limit.rlim_cur == RLIM_INFINITY));
+    return settings;
+}
+
 static json_t *describe_template(const struct auto_request *request)
 {
     const struct workload_request *workload = request->workload;
     CLEANUP(free_ptr) char *real = realpath(workload->directory ? workload->directory : ".", NULL);
     const char *folder = real ? real : "";
     json_t *parts = json_object(), *arguments = json_array();
-    const char *path = add_variable_digests(parts, request->environment, "PATH");
+    CLEANUP(free_ptr)
+    char *path = hook_target_last_variable(
+        &(struct hook_target){.environment = request->environment}, "PATH");
     CLEANUP(free_ptr) char *program = resolve_program(workload->command[0], path, folder);
 
     for (const char *const *argument = workload->command; *argument; argument++)
@@ -130,12 +147,14 @@ static json_t *describe_template(const struct auto_request *request)
     add_digest(parts, PART_ARGUMENTS, arguments);
     add_digest(parts, "the folder", json_build_name(folder));
     add_digest(parts, "the user", describe_user(workload->user));
+    add_digest(parts, "the umask, nice value or limits", describe_inherited_settings());
     add_digest(parts, "the profile",
                json_build("[sO?]", request->engine.name, request->engine.profile));
     add_digest(parts, "the options of run",
                json_build("[bbbbb]", (int)workload->private_shm, (int)workload->own_ipc,
                           (int)workload->preload_gpu_library, (int)workload->allow_io_uring,
                           (int)option_flag(request->invocation, "detach")));
+    add_variable_digests(parts, request->environment); /* last, for parts_compare() */
     return parts;
 }
 

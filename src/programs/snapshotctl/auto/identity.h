@@ -23,5 +23,5 @@ bool is_id_of_command(const char *id);
 bool parts_share_program(const json_t *a, const json_t *b);
 bool parts_share_command(const json_t *a, const json_t *b);
 
-/* Returns the names of the parts that differ, as a new array. */
+/* Returns the names of the parts that differ, as a new array in the order of `a`. */
 json_t *parts_compare(json_t *a, json_t *b);

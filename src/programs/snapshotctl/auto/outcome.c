@@ -39,11 +39,11 @@ static void append_cold_start(struct buffer *line, const struct auto_outcome *ou
     CLEANUP(free_ptr) char *size = text_bytes(outcome->bytes);
     const bool has_one_reason = outcome->version == 0 && !outcome->not_saved.code;
 
+    (void)buffer_printf(line, "started cold %s %s",
+                        outcome->includes_load ? "in" : "with a delay of", time);
     if (outcome->version > 0)
-        (void)buffer_printf(line, "started cold in %s, and saved %s@%" PRIu64 " (%s)", time,
-                            outcome->id, outcome->version, size);
-    else
-        (void)buffer_printf(line, "started cold after %s", time);
+        (void)buffer_printf(line, ", and saved %s@%" PRIu64 " (%s)", outcome->id, outcome->version,
+                            size);
     append_reason(line, has_one_reason ? "Not restored or saved" : "Not restored",
                   &outcome->not_restored);
     if (outcome->not_saved.code)

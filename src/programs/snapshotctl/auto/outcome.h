@@ -3,6 +3,7 @@
 #pragma once
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/basic/error.h"
@@ -14,6 +15,7 @@ struct auto_outcome {
     struct error not_restored; /* empty: it was restored */
     struct error not_saved;    /* empty also if `not_restored` is the reason */
     double seconds;            /* until the program was left to its clients */
+    bool includes_load;        /* otherwise they have passed before its start */
     unsigned cold_seconds;     /* for a restore; 0: not known */
     uint64_t bytes;            /* of a save */
     unsigned displaced;        /* ids that the quota has cost */

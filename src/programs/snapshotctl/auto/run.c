@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <linux/capability.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -48,12 +49,6 @@ static uint64_t attempt_number(const struct attempt *attempt, const char *name)
     return (uint64_t)json_integer_value(json_object_get(attempt->values, name));
 }
 
-static void release_to_clients(struct auto_start *start)
-{
-    port_gate_open(&start->gate);
-    start->outcome.seconds = clock_seconds_since(start->begun_usec);
-}
-
 static void print_outcome(struct auto_start *start)
 {
     CLEANUP(free_ptr)
@@ -78,7 +73,12 @@ static bool is_worth_saving(struct auto_start *start, uint64_t version)
     struct history_siblings siblings = history_read_siblings(start->state, &start->identity);
     const int64_t now = time(NULL);
     const bool is_new = start->history.version == 0;
-    bool saves = history_note_failed_restore(&start->history, version, &outcome->not_restored, now);
+    /* A cold start meets these, too. */
+    const bool is_taken =
+        error_is(&outcome->not_restored, "workload-exists") ||
+        (error_is(&outcome->not_restored, "address-taken") && start->gate.foreign_count > 0);
+    bool saves = !is_taken &&
+                 history_note_failed_restore(&start->history, version, &outcome->not_restored, now);
 
     if (saves && version == 0 && is_new)
         explain_missing_snapshot(&outcome->not_restored, &siblings);
@@ -108,7 +108,8 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
                      is_worth_saving(start, attempt_number(&attempt, "version"));
         return false;
     }
-    release_to_clients(start);
+    port_gate_open(&start->gate);
+    outcome->seconds = clock_seconds_since(start->begun_usec);
     foreground_follow(&start->foreground, name, (pid_t)attempt_number(&attempt, "supervisor"));
     outcome->version = attempt_number(&attempt, "version");
     outcome->cold_seconds = start->history.cold_seconds;
@@ -129,6 +130,7 @@ static int start_cold(struct auto_start *start, struct error *error)
 
     (void)clock_gettime(CLOCK_REALTIME, &now);
     start->work.started_usec = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    start->outcome.seconds = clock_seconds_since(start->begun_usec);
     request.owner = start->work.owner;
     r = launch_workload(start->request->invocation, &request, &workload, &supervisor, error);
     if (r < 0)
@@ -153,15 +155,28 @@ static int close_gate_before_start(struct auto_start *start, struct error *error
     return port > 0 ? port_gate_close(&start->gate, port, error) : 0;
 }
 
+static int report_ending(const struct auto_start *start, struct error *error)
+{
+    return error_set(error, "interrupted", EINTR, "Stopped by signal %d (%s)",
+                     start->foreground.ending, strsignal(start->foreground.ending));
+}
+
+static bool program_has_ended(const struct error *failure)
+{
+    static const char *const codes[] = {"workload-ended", "process-gone", NULL};
+
+    return error_is_one_of(failure, codes);
+}
+
 /* A failure that has cost no time, or that is the program's own, is no reason to back off. */
 static bool failure_counts(const struct auto_start *start, const struct attempt *attempt)
 {
-    static const char *const others[] = {"auto-other-source", "workload-ended", "process-gone",
-                                         "interrupted", NULL};
+    const struct error *failure = &attempt->failure;
+    const bool is_excused = program_has_ended(failure) || error_is(failure, "auto-other-source") ||
+                            error_is(failure, "interrupted");
 
     return !start->foreground.ending &&
-           (attempt->stage == ATTEMPT_PREPARED ||
-            (attempt->stage != ATTEMPT_BEGUN && !error_is_one_of(&attempt->failure, others)));
+           (attempt->stage == ATTEMPT_PREPARED || (attempt->stage != ATTEMPT_BEGUN && !is_excused));
 }
 
 static void record_save(struct auto_start *start, struct attempt *attempt)
@@ -180,6 +195,11 @@ static void record_save(struct auto_start *start, struct attempt *attempt)
     if (!attempt->failure.code || failure_counts(start, attempt))
         history_write(start->state, &start->identity, &start->history);
     error_move(&outcome->not_saved, &attempt->failure);
+    /* The step that has noticed these does not matter. */
+    if (outcome->not_saved.code && start->foreground.ending)
+        (void)report_ending(start, &outcome->not_saved);
+    else if (program_has_ended(&outcome->not_saved))
+        (void)error_set(&outcome->not_saved, "workload-ended", 0, "The program has ended");
 }
 
 /* Returns whether the attempt has left the program unfit to serve. The child outlives this process
@@ -190,11 +210,18 @@ static bool try_save(struct auto_start *start, struct attempt *attempt)
 
     start_attempt(start, attempt, 0, auto_save);
     attempt_await_result(attempt);
-    is_lost = attempt->stage == ATTEMPT_PREPARED || is_lost_source(attempt->failure.code);
-    if (attempt->stage == ATTEMPT_AWAKE)
-        start->outcome.seconds = (double)(attempt->awake_usec - start->begun_usec) / 1e6;
-    else if (!is_lost)
-        release_to_clients(start);
+    /* Without a gate, the program may have done work that must not be done twice. */
+    is_lost = start->gate.packets >= 0
+                  ? attempt->stage == ATTEMPT_PREPARED || is_lost_source(attempt->failure.code)
+                  : error_is(&attempt->failure, "source-asleep");
+    if (!is_lost)
+        port_gate_open(&start->gate);
+    start->outcome.includes_load = attempt->stage >= ATTEMPT_WARM && !is_lost;
+    if (start->outcome.includes_load)
+        start->outcome.seconds =
+            (double)((attempt->awake_usec ? attempt->awake_usec : clock_now_usec()) -
+                     start->begun_usec) /
+            1e6;
     record_save(start, attempt);
     return is_lost;
 }
@@ -206,14 +233,15 @@ static int replace_lost_source(struct auto_start *start, struct error *error)
     CLEANUP(free_ptr) char *message = text_copy(reason->message);
     int r = 0;
 
-    /* It may never handle a signal for its end. */
-    (void)workload_stop(start->state, foreground->name, 0, NULL);
+    /* One that was asked to end gets its time for that. */
+    if (!foreground->ending)
+        (void)workload_stop(start->state, foreground->name, 0, NULL);
     foreground_await_end(foreground);
     if (!foreground->ending) {
         (void)error_set(reason, reason->code, 0, "%s. The program was started again", message);
         r = start_cold(start, error);
     }
-    release_to_clients(start);
+    port_gate_open(&start->gate);
     return r;
 }
 
@@ -222,10 +250,16 @@ static int start_cold_and_save(struct auto_start *start, bool saves, struct erro
     CLEANUP(attempt_done) struct attempt attempt = ATTEMPT_INIT;
     int r;
 
-    saves = saves && close_gate_before_start(start, &start->outcome.not_saved) == 0;
-    if (!saves)
-        release_to_clients(start);
+    /* Also without a save: a workload whose record can't be written is killed again. */
+    if (start->request->profile &&
+        close_gate_before_start(start, saves ? &start->outcome.not_saved : NULL) < 0)
+        saves = false;
+    /* The clients of another program on the port must not wait for this start. */
+    if (!saves && start->gate.foreign_count > 0)
+        port_gate_open(&start->gate);
     r = start_cold(start, error);
+    if (!saves)
+        port_gate_open(&start->gate);
     if (r == 0 && saves && try_save(start, &attempt))
         r = replace_lost_source(start, error);
     if (r == 0)
@@ -261,18 +295,31 @@ static int restore_or_start(struct auto_start *start, struct error *error)
     return start->foreground.ending ? 0 : start_cold_and_save(start, saves, error);
 }
 
-static int announce_detached(const struct auto_start *start, struct error *error)
+/* Returns false if the program has ended instead. */
+static bool await_unsaved_program(struct auto_start *start)
+{
+    CLEANUP(attempt_done) struct attempt attempt = ATTEMPT_INIT;
+
+    start_attempt(start, &attempt, CHILD_DIES_WITH_PARENT, auto_await_ready);
+    attempt_await_result(&attempt);
+    return !program_has_ended(&attempt.failure);
+}
+
+static int announce_detached(struct auto_start *start, struct error *error)
 {
     CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
+    const struct foreground *foreground = &start->foreground;
+    const bool may_load = start->outcome.version == 0 && !start->outcome.includes_load;
+    const bool runs =
+        foreground->ending || !may_load || !start->request->profile || await_unsaved_program(start);
     int r;
 
-    if (start->foreground.ending)
-        return error_set(error, "interrupted", EINTR, "Stopped by signal %d",
-                         start->foreground.ending);
-    if (error_is(&start->outcome.not_saved, "workload-ended"))
+    if (foreground->ending)
+        return report_ending(start, error);
+    if (!runs)
         return error_set(error, "workload-ended", 0, "The workload '%s' has ended",
-                         start->foreground.name);
-    r = workload_load_living(start->state, start->foreground.name, &workload, error);
+                         foreground->name);
+    r = workload_load_living(start->state, foreground->name, &workload, error);
     if (r == 0)
         launch_announce(start->request->invocation, &workload);
     return r;
@@ -350,7 +397,7 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
     r = check_rights(&failure);
     if (r == 0)
         r = run_as_workload(&start, attached, &failure);
-    if (r < 0 && attached && !error_is_one_of(&failure, of_command))
+    if (r < 0 && attached && !start.foreground.ending && !error_is_one_of(&failure, of_command))
         return run_as_plain_program(&start, &failure, error);
     error_move(r < 0 ? error : NULL, &failure);
     return r;

@@ -70,6 +70,7 @@ static int admit_source(void *context, const json_t *recipe, struct error *error
     int r;
 
     (void)recipe;
+    attempt_send_stage(save->child, ATTEMPT_WARM);
     save->lock = history_open_lock(work->request->invocation->root, work->id);
     /* A start that looks at the lock has it for a moment, too. */
     if (save->lock >= 0 && flock(save->lock, LOCK_EX | LOCK_NB) < 0) {
@@ -95,14 +96,22 @@ static void report_source_stage(void *context, enum hooks_stage stage, pid_t pid
     attempt_send_stage(save->child, stage == HOOKS_AWAKE ? ATTEMPT_AWAKE : ATTEMPT_PREPARED);
 }
 
-/* Returns 1 when the port is known for certain: a script may start the engine with another one. */
-static int look_for_engine(const struct save *save, const struct hooks_options *options,
-                           struct error *error)
+static struct hooks_options hooks_of_work(const struct auto_work *work)
 {
+    return (struct hooks_options){.engine = work->request->engine,
+                                  .arguments = work->request->command,
+                                  .environment = work->request->environment,
+                                  .is_fresh = true};
+}
+
+/* `*ret_recipe` stays NULL as long as a script may still start the engine with another port. */
+static int look_for_engine(const struct auto_work *work, json_t **ret_recipe, struct error *error)
+{
+    const struct hooks_options options = hooks_of_work(work);
     json_auto_t *profile = NULL, *recipe = NULL, *arguments = NULL;
     struct hook_target target;
     uint16_t port = 0;
-    int r = hooks_find_profile(options, save->work->root, &target, &profile, error);
+    int r = hooks_find_profile(&options, work->root, &target, &profile, error);
 
     if (r == 0)
         r = profile_check_arguments(profile, &target, error);
@@ -111,31 +120,44 @@ static int look_for_engine(const struct save *save, const struct hooks_options *
     recipe = profile_recipe(profile, &target, true);
     arguments = profile_arguments(profile, &target);
     (void)recipe_client_port(recipe, &port, NULL);
-    if (!arguments && json_object_get(profile, "commands") &&
-        !tree_listens_on(save->work->root, port))
-        return 0;
-    r = attempt_close_gate(save->child, recipe, error);
-    return r < 0 ? r : 1;
+    if (arguments || !json_object_get(profile, "commands") || tree_listens_on(work->root, port))
+        *ret_recipe = STEAL_PTR(recipe);
+    return 0;
 }
 
-static int close_gate_of_engine(const struct save *save, const struct hooks_options *options,
-                                struct error *error)
+static int await_engine(const struct auto_work *work, json_t **ret_recipe, struct error *error)
 {
     const uint64_t begun = clock_now_usec();
     int r;
 
-    while ((r = look_for_engine(save, options, error)) == 0) {
-        if (process_is_ending(save->work->root))
-            return error_set(error, "workload-ended", 0, "The workload ended before it was ready");
+    while ((r = look_for_engine(work, ret_recipe, error)) == 0 && !*ret_recipe) {
+        if (process_is_ending(work->root))
+            return error_set(error, "workload-ended", 0, "The workload has ended");
         if (clock_seconds_since(begun) > AUTO_READY_SECONDS)
             return error_set(error, "source-not-ready", 0, "The workload has not started %s",
-                             profile_name(save->work->request->profile));
+                             profile_name(work->request->profile));
         clock_sleep_msec(LOOK_MSEC);
         r = interrupt_check(error);
         if (r < 0)
             break;
     }
-    return r < 0 ? r : 0;
+    return r;
+}
+
+void auto_await_ready(struct attempt_child *child)
+{
+    const struct auto_work *work = child->context;
+    const struct hooks_options options = hooks_of_work(work);
+    CLEANUP(error_done) struct error failure = ERROR_INIT;
+    CLEANUP(phases_done) struct phases phases = {0};
+    struct source_hooks *hooks = source_hooks_new(&options, work->root, -1, &phases);
+    json_auto_t *recipe = NULL;
+
+    phases_begin(&phases, NULL);
+    if (await_engine(work, &recipe, &failure) == 0)
+        (void)source_hooks_await_ready(hooks, &failure);
+    source_hooks_free(hooks);
+    attempt_send_end(child, &failure);
 }
 
 static int save_when_ready(struct save *save, struct capture_result *ret_result,
@@ -144,7 +166,8 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
     const struct auto_work *work = save->work;
     const struct board board = claim_board(save);
     const bool is_local = store_directory(save->store) != NULL;
-    const struct capture_request request = {
+    json_auto_t *recipe = NULL;
+    struct capture_request request = {
         .store = save->store,
         .state = work->request->invocation->root,
         .name = work->name,
@@ -154,20 +177,19 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
         .compression = is_local ? COMPRESSION_NONE : COMPRESSION_AUTO,
         /* A new machine would lack a model that this start has downloaded. */
         .models_before_usec = is_local ? 0 : work->started_usec,
-        .hooks = {.engine = work->request->engine,
-                  .arguments = work->request->command,
-                  .environment = work->request->environment,
-                  .is_fresh = true,
-                  .is_gated = true,
-                  .on_stage = report_source_stage,
-                  .admit = admit_source,
-                  .context = save,
-                  .kept_fd = &save->child->socket},
+        .hooks = hooks_of_work(work),
         .reporter = &save->child->reporter};
-    int r = close_gate_of_engine(save, &request.hooks, error);
+    int r = await_engine(work, &recipe, error);
 
+    if (r == 0)
+        r = attempt_close_gate(save->child, recipe, error);
     if (r < 0)
         return r;
+    request.hooks.is_gated = true;
+    request.hooks.on_stage = report_source_stage;
+    request.hooks.admit = admit_source;
+    request.hooks.context = save;
+    request.hooks.kept_fd = &save->child->socket;
     /* If this fails, two machines may save, which does no harm. */
     (void)board_put(&board, CLAIM_ENTRY, save->machine.text);
     /* What this machine has learned of a version must not apply to another with its number. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two kinds of attempts (attempt.h). Their context is a struct auto_work. */
+/* The kinds of attempts (attempt.h). Their context is a struct auto_work. */
 #pragma once
 
 #include "data/store/store.h"
@@ -28,7 +28,10 @@ void auto_restore(struct attempt_child *child);
  * "bytes", and the number of other ids that were "displaced". */
 void auto_save(struct attempt_child *child);
 
-/* For both. The store is given up after a share of the cold start. Also returns the quota of
+/* Only waits until a workload is ready. */
+void auto_await_ready(struct attempt_child *child);
+
+/* The store is given up after a share of the cold start. Also returns the quota of
  * struct cache_options, unless `ret_quota` is NULL. */
 int auto_work_open_store(const struct auto_work *work, struct store **ret_store,
                          uint64_t *ret_quota, struct error *error);

@@ -158,8 +158,11 @@ static int run_automatically(const struct invocation *invocation,
     if (workload->mode == WORKLOAD_HOST_PIDS || workload->stdio != STDIO_LOG)
         return error_set(error, "usage", 0, "--auto can't be combined with --host-pids or --stdio");
     if (!obstacle->code && json_array_size(json_object_get(engine->profile, "ready")) == 0)
-        (void)error_set(obstacle, "source-no-probe", 0,
-                        "The command is no known engine, and no --profile says when it is ready");
+        (void)error_set(
+            obstacle, "source-no-probe", 0,
+            engine->profile
+                ? "The profile has no member `ready`"
+                : "The command is no known engine, and no --profile says when it is ready");
     return auto_run(&request, obstacle, error);
 }
 

@@ -10,6 +10,7 @@
 #include "host/records/suspensions.h"
 #include "host/records/workloads.h"
 #include "host/workload/stop.h"
+#include "programs/snapshotctl/auto/identity.h"
 #include "programs/snapshotctl/invocation.h"
 #include "programs/snapshotctl/output.h"
 
@@ -44,7 +45,8 @@ static void report_later_changes(const struct invocation *invocation,
     if (workload->snapshot &&
         snapshot_reference_parse(workload->snapshot, &source, &version, NULL) == 0)
         ids[1] = source;
-    if (invocation_open_store(invocation, &store, NULL) < 0)
+    /* Nobody expects `run --auto` to keep later changes. */
+    if ((source && is_id_of_command(source)) || invocation_open_store(invocation, &store, NULL) < 0)
         return;
     store_limit_wait(store, STORE_GLANCE_SECONDS);
     for (size_t i = 0; !entry && i < 2 && ids[i]; i++) {

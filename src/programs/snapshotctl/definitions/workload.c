@@ -29,7 +29,7 @@ static const struct option_definition run_options[] = {
      .help = "Start the workload in the background and print its name",
      .more = "Without this option, snapshotctl waits for the workload, passes signals to it, and "
              "exits with its exit status. If snapshotctl itself is killed with SIGKILL, the "
-             "workload continues.",
+             "workload continues, except with --auto.",
      .example = "snapshotctl run --detach --name llama -- python3 serve.py"},
     {.name = "stdio",
      .value = "WHERE",
