@@ -104,7 +104,7 @@ static const char *find_file_obstacle(const struct capture *capture, struct mode
     if (obstacle)
         return obstacle;
     if (limit && was_written_after(file->fd, limit))
-        return "was written after the container had started";
+        return "was written after the workload had started";
     obstacle = find_path_obstacle(&capture->source, file->path, file->fd);
     if (!obstacle || !text_equal(valid, real) || !manifest_path_is_sound(real + 1))
         return obstacle;

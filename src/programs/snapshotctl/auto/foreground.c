@@ -12,10 +12,11 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/signals.h"
 
-enum { STATUS_OF_SIGNALS = 128, OWN_WAITS = 5 };
+enum { STATUS_OF_SIGNALS = 128, OWN_WAITS = 5, ORPHANS_SECONDS = 15 };
 
 /* For the processes that remain after the command. It may have sent them SIGTERM itself, and some
  * programs skip their cleanup at the second. */
@@ -208,6 +209,18 @@ void foreground_wait(struct foreground *foreground, struct pollfd *others, size_
     }
     if (waits[4].revents)
         end_leftovers(foreground);
+}
+
+void foreground_await_orphans(struct foreground *foreground)
+{
+    const uint64_t begun = clock_now_usec();
+    pid_t pid;
+
+    while ((pid = waitpid(-1, NULL, WNOHANG)) >= 0 && !foreground->ending &&
+           clock_seconds_since(begun) < ORPHANS_SECONDS) {
+        if (pid == 0)
+            foreground_wait(foreground, NULL, 0, 1000);
+    }
 }
 
 void foreground_await_end(struct foreground *foreground)

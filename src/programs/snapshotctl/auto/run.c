@@ -102,6 +102,9 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
     name = json_member_text(attempt.values, "name");
     if (!*name) {
         attempt_await_exit(&attempt);
+        /* The processes of the copy may still have the port and the GPU. */
+        if (error_is(&attempt.failure, "operation-lost"))
+            foreground_await_orphans(&start->foreground);
         error_move(&outcome->not_restored, &attempt.failure);
         (void)json_array_clear(outcome->notes);
         *ret_saves = !start->foreground.ending &&
@@ -206,6 +209,7 @@ static void record_save(struct auto_start *start, struct attempt *attempt)
  * if that is killed, to complete the snapshot of a program that has served already. */
 static bool try_save(struct auto_start *start, struct attempt *attempt)
 {
+    uint64_t released;
     bool is_lost;
 
     start_attempt(start, attempt, 0, auto_save);
@@ -217,11 +221,9 @@ static bool try_save(struct auto_start *start, struct attempt *attempt)
     if (!is_lost)
         port_gate_open(&start->gate);
     start->outcome.includes_load = attempt->stage >= ATTEMPT_WARM && !is_lost;
+    released = attempt->stage == ATTEMPT_AWAKE ? attempt->awake_usec : clock_now_usec();
     if (start->outcome.includes_load)
-        start->outcome.seconds =
-            (double)((attempt->awake_usec ? attempt->awake_usec : clock_now_usec()) -
-                     start->begun_usec) /
-            1e6;
+        start->outcome.seconds = (double)(released - start->begun_usec) / 1e6;
     record_save(start, attempt);
     return is_lost;
 }

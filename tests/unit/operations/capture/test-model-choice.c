@@ -103,7 +103,7 @@ static void a_download_with_an_old_date_is_new(void **state)
 
     (void)state;
     assert_int_equal(utimensat(root, "claim/m", old, 0), 0);
-    expect_choice("/claim/m", 5000000, "after the container had started");
+    expect_choice("/claim/m", 5000000, "after the workload had started");
     expect_choice("/claim/m", UINT64_MAX, "/claim/m");
 }
 
