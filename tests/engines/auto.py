@@ -131,7 +131,7 @@ def test_two_starts_at_once_save_once(machine, roots):
     for start in starts:
         start.wait_for(lambda start=start: "GET /health" in read(start.output), "a request for its health")
     loading.unlink()
-    waiting, saved = sorted(start.line() for start in starts)
+    waiting, saved = sorted((start.line() for start in starts), key=lambda line: ", and saved " in line)
     contains(saved, ", and saved auto-")
     contains(waiting, "[auto-other-source]")
     equal([version for _, version in snapshots(machine, *shared)], ["1"])
