@@ -66,6 +66,7 @@ CASES = {
     "vllm": (cases_engines.case_vllm, 560, 100),
     "vllm-default": (cases_engines.case_vllm_default, 560, 48),
     "vllm-engine": (cases_engines.case_vllm_engine, 560, 48),
+    "vllm-auto": (cases_engines.case_vllm_auto, 560, 48),
     "vllm-parallel": (cases_engines.case_vllm_parallel, 1200, 100),
     "sglang-default": (cases_engines.case_sglang_default, 560, 48),
     "sglang-engine": (cases_engines.case_sglang_engine, 560, 48),
@@ -79,15 +80,15 @@ BY_DEFAULT = ["abi", "counter", "counter-snapshotctl", "full-gpu", "two-process"
 PLAN = {
     "correct": ["counter-snapshotctl", "two-process", "frameworks", "memory", "llama", "vllm"],
     "across a network": ["network"],
-    "engines as people run them": ["vllm-default", "vllm-engine", "sglang-default", "sglang-engine", "label",
-                                   "crowded"],
+    "engines as people run them": ["vllm-default", "vllm-engine", "vllm-auto", "sglang-default", "sglang-engine",
+                                   "label", "crowded"],
     "other programs": ["abi", "rules", "programs", "allocations", "overhead"],
     "speed beside the way by hand": ["memory-driver", "memory-classic", "llama-classic"],
     "several GPUs": ["ranks", "vllm-parallel"],
 }
 # The others need nvcc or PyTorch.
-WITH_STAND_IN = {"rules", "ranks", "allocations", "crowded", "vllm", "vllm-default", "vllm-engine", "vllm-parallel",
-                 "sglang-default", "sglang-engine", "label", "network"}
+WITH_STAND_IN = {"rules", "ranks", "allocations", "crowded", "vllm", "vllm-default", "vllm-engine", "vllm-auto",
+                 "vllm-parallel", "sglang-default", "sglang-engine", "label", "network"}
 BACKSTOP_SECONDS = 20  # after a case's own limit
 LEAST_SECONDS = 20  # no case begins with less
 

@@ -9,8 +9,8 @@ import pytest
 from harness import SOURCE, contains, equal, program, stores
 
 pytestmark = pytest.mark.usefixtures("own_network")
-PASS = ["vllm", "network", "vllm-default", "vllm-engine", "sglang-default", "sglang-engine", "crowded", "rules",
-        "allocations", "ranks", "vllm-parallel"]
+PASS = ["vllm", "network", "vllm-default", "vllm-engine", "vllm-auto", "sglang-default", "sglang-engine", "crowded",
+        "rules", "allocations", "ranks", "vllm-parallel"]
 
 
 @pytest.fixture
