@@ -210,11 +210,11 @@ static bool packet_may_pass(struct port_gate *gate, const struct chosen_sockets 
         const struct socket_entry *entry = chosen_socket_at(sockets, i);
         const bool is_own = sockets->owners[i] != 0;
 
-        if (entry->state == SOCKET_LISTENING
-                ? !is_own && listener_takes(entry, packet->destination) &&
-                      is_foreign_listener(gate, entry->inode)
-                : is_own && entry->local_port == packet->source_port &&
-                      memcmp(entry->local, packet->source, sizeof entry->local) == 0)
+        if (is_own && entry->state == SOCKET_SYN_SENT && entry->local_port == packet->source_port &&
+            memcmp(entry->local, packet->source, sizeof entry->local) == 0)
+            return true;
+        if (!is_own && entry->state == SOCKET_LISTENING &&
+            listener_takes(entry, packet->destination) && is_foreign_listener(gate, entry->inode))
             return true;
     }
     return false;

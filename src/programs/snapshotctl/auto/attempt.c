@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/basic/child.h"
@@ -14,6 +13,7 @@
 #include "base/basic/interrupt.h"
 #include "base/basic/ipc.h"
 #include "base/basic/json-build.h"
+#include "base/proc/thread-id.h"
 
 enum { MESSAGE_MAXIMUM = 64 << 10, TEXT_MAXIMUM = 4000 };
 
@@ -142,12 +142,11 @@ void attempt_start(struct attempt *attempt, unsigned flags, attempt_function *fu
 
     close_fd(&call.child.socket);
     attempt->values = json_object();
-    attempt->process = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
+    attempt->process = pid < 0 ? pid : pidfd_of(pid);
     attempt->foreground->interrupted = attempt->process;
     if (attempt->process >= 0)
         return;
-    (void)error_set(&attempt->failure, "operation-lost", pid < 0 ? pid : errno,
-                    "Can't start a process");
+    (void)error_set(&attempt->failure, "operation-lost", attempt->process, "Can't start a process");
     child_kill(&pid);
     close_fd(&attempt->socket);
     attempt->has_ended = true;

@@ -52,7 +52,7 @@ struct attempt {
     struct foreground *foreground;
     struct port_gate *gate;
     json_t *notes;       /* gets those of the child; borrowed */
-    int socket, process; /* -1: it is closed; it has ended */
+    int socket, process; /* negative: it is closed; it has ended */
     enum attempt_stage stage;
     uint64_t awake_usec;
     json_t *values;

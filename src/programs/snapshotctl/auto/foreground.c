@@ -13,6 +13,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/proc/thread-id.h"
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/signals.h"
 
@@ -43,9 +44,9 @@ static int open_owner(struct foreground *foreground)
 {
     struct supervisor_owner *owner = &foreground->owner;
 
-    owner->process = (int)syscall(SYS_pidfd_open, getpid(), 0);
+    owner->process = pidfd_of(getpid());
     if (owner->process < 0)
-        return -errno;
+        return owner->process;
     foreground->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     if (foreground->timer < 0)
         return -errno;
@@ -120,7 +121,7 @@ static void watch_command(struct foreground *foreground)
     if (!foreground->attached ||
         workload_load_living(foreground->state, foreground->name, &workload, NULL) < 0)
         return;
-    foreground->command = workload.main > 0 ? (int)syscall(SYS_pidfd_open, workload.main, 0) : -1;
+    foreground->command = workload.main > 0 ? pidfd_of(workload.main) : -1;
     set_leftover_timer(foreground, workload.main > 0 ? 0 : TERMINATE_SECONDS);
 }
 

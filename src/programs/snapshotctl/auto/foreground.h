@@ -23,7 +23,7 @@ struct foreground {
     sigset_t former_mask, received;
     int ending;      /* the first signal that has asked for the end, or 0 */
     int interrupted; /* pidfd of a child that gets SIGTERM before the workload gets such a signal */
-    char *name;      /* of the workload; NULL: there is none yet */
+    char *name;      /* of the workload; NULL until one has started */
     pid_t supervisor;
     int command;     /* pidfd, while it runs */
     int timer;       /* after its end, for the processes that remain */

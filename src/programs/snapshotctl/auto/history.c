@@ -177,10 +177,8 @@ static void history_back_off(struct history *history, const struct error *failur
 
 void history_note_restore(struct history *history, uint64_t version)
 {
-    *history = (struct history){.version = version,
-                                .saved = version == history->version ? history->saved : 0,
-                                .restored = true,
-                                .cold_seconds = history->cold_seconds};
+    *history = (struct history){
+        .version = version, .restored = true, .cold_seconds = history->cold_seconds};
 }
 
 void history_note_save(struct history *history, uint64_t version, unsigned cold_seconds,

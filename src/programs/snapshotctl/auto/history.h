@@ -18,7 +18,7 @@
 struct history {
     bool known;       /* the id was started before */
     uint64_t version; /* that was last saved or tried; 0: none */
-    int64_t saved;    /* when this machine has saved that version; 0: another one has */
+    int64_t saved;    /* when this machine saved that version; 0: not known, or it was restored */
     bool restored, outdated;
     unsigned faults;   /* failed restores of that version in a row */
     unsigned failures; /* saves in a row that have failed or were of no use */

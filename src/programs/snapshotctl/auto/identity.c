@@ -85,8 +85,8 @@ static void add_variable_digests(json_t *parts, const json_t *environment)
 /* A link that now leads to another release is no change of a file, so its target is in the id. */
 static char *resolve_program(const char *program, const char *path, const char *folder)
 {
-    CLEANUP(free_ptr)
-    char *list = text_copy(strchr(program, '/') ? "" : path ? path : "/bin:/usr/bin");
+    const char *searched = path ? path : "/bin:/usr/bin"; /* as in execvp(3) */
+    CLEANUP(free_ptr) char *list = text_copy(strchr(program, '/') ? "" : searched);
 
     for (char *rest = list, *one; (one = strsep(&rest, ":"));) {
         CLEANUP(free_ptr)
