@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Keeps to the form of `snapshotctl run --auto` and saves nothing. STAND_IN: restart (calls the second start a
-restore), cold (admits that it is none), fail (starts nothing)."""
+"""Keeps to the form of `snapshotctl run --auto` and saves nothing. STAND_IN: restart (reports the second
+start as a restore), cold (reports it as a cold start), fail (starts nothing)."""
 import os
 import pathlib
 import sys
