@@ -383,14 +383,14 @@ class Snapshotctl:
                 *self.options, *words]
 
     def call(self, *words, seconds=60, env=None):
-        """The object it printed, and its wall time under 'wall'."""
+        """The object it printed, its wall time under 'wall', and its standard error under 'errors'."""
         done = self.case.run(self.argv(*words), seconds, env=self.environment | (env or {}))
         answer = _json_object(done.out)
         if done.status != 0 or answer is None:
             raise Failure(f"snapshotctl {' '.join(map(str, words))[:100]}: {done.why}")
         if isinstance(answer.get("pid"), int):
             self.case.processes.remember(answer["pid"])
-        return {**answer, "wall": done.seconds}
+        return {**answer, "wall": done.seconds, "errors": done.err}
 
     def run(self, name, *argv, env=None, options=()):
         """Starts a workload; what `run` printed is its `answer`."""

@@ -116,29 +116,6 @@ def case_vllm_engine(case, env):
     save_after_traffic(case, env, vllm, frees_cache=True)
 
 
-def case_vllm_auto(case, env):
-    """A plain start, and two with the flag. The ratios count only if the plain one had warm compile caches."""
-    vllm = Vllm(case, env, weights=True, stock=True)
-    vllm.options.append("--enable-sleep-mode")
-    tool = Snapshotctl(case, env.snapshotctl, env.work / vllm.name)
-    begin = time.monotonic()
-    _, before = vllm.start(tool)
-    plain = time.monotonic() - begin
-    tool.call("stop", vllm.name, "--remove")
-    seconds = {}
-    for way in ("first", "second"):
-        begin = time.monotonic()
-        started = tool.call("run", "--auto", "--detach", "--", *vllm.argv(), env=vllm.environment, seconds=400)
-        answer = vllm.answer()
-        seconds[way] = time.monotonic() - begin
-        case.time(f"{way} start with --auto to its answer", seconds[way])
-        case.equal(f"{way} start: restored", "snapshot" in started, way == "second")
-        vllm.same(f"{way} start", answer, before)
-        tool.call("stop", started["name"], "--remove")
-    case.goal("first start with its whole save, times a plain one", seconds["first"] / plain, at_most=1.2)
-    case.goal("second start, times as fast", plain / seconds["second"], at_least=15)
-
-
 def case_sglang_default(case, env):
     save_after_traffic(case, env, Sglang(case, env), frees_cache=False)
 

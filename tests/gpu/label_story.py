@@ -21,6 +21,7 @@ import pod_models
 import vllm_server
 from gpu_pods import NAMESPACE
 from machine import Failure, wait_until
+from processor_use import note_processor_use
 
 NAME = "llm"
 CHART = "label.yaml"
@@ -254,7 +255,8 @@ class LabelStory:
             if not cached:
                 self.bucket.empty_cache()
             before, received = self.bed.phases("restore"), self.bed.bytes_received()
-            copy = self.start(label, lambda: self.kubectl("scale", f"deployment/{NAME}", "--replicas=1"))
+            with note_processor_use(self.story, label):
+                copy = self.start(label, lambda: self.kubectl("scale", f"deployment/{NAME}", "--replicas=1"))
             self.expect_result(label, copy, "restored")
             self.story.check(f"{label}: it was no cold start", STARTED not in self.log(copy))
             self.expect_phases(label, "restore", before, "canary", *["device memory"] * self.bed.direct)

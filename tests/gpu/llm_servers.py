@@ -11,6 +11,7 @@ import urllib.request
 from case import Failure, phases_text, tcp_is_listening
 from cases_models import PROMPT
 from harness import Skip, safetensors
+from processor_use import note_processor_use
 
 PORT = 18000
 TOKENS = 32
@@ -93,12 +94,19 @@ class Server:
 
     def restore(self, tool, label, before, *arguments):
         """Restores a copy, checks and ends it. Returns what `restore` printed, and the seconds to its answer."""
-        start = time.monotonic()
-        back = tool.call("restore", *arguments, "--detach", seconds=180)
-        answer = self.answer()
-        seconds = time.monotonic() - start
-        self.case.time(f"{label} to first answer", seconds)
+        back, seconds = self.start_copy(label, before,
+                                        lambda: tool.call("restore", *arguments, "--detach", seconds=180))
         self.case.note(f"{label}: phases", phases_text(back))
+        return back, seconds
+
+    def start_copy(self, label, before, restore):
+        """The same, for any command that restores."""
+        with note_processor_use(self.case, label):
+            start = time.monotonic()
+            back = restore()
+            answer = self.answer()
+            seconds = time.monotonic() - start
+        self.case.time(f"{label} to first answer", seconds)
         self.same(label, answer, before)
         self.case.check(f"{label}: ended by us", self.case.processes.end(back["pid"]))
         return back, seconds

@@ -17,6 +17,7 @@ import sys
 import time
 import traceback
 
+import cases_auto
 import cases_cuda
 import cases_edges
 import cases_engines
@@ -66,7 +67,7 @@ CASES = {
     "vllm": (cases_engines.case_vllm, 560, 100),
     "vllm-default": (cases_engines.case_vllm_default, 560, 48),
     "vllm-engine": (cases_engines.case_vllm_engine, 560, 48),
-    "vllm-auto": (cases_engines.case_vllm_auto, 560, 48),
+    "vllm-auto": (cases_auto.case_vllm_auto, 560, 48),
     "vllm-parallel": (cases_engines.case_vllm_parallel, 1200, 100),
     "sglang-default": (cases_engines.case_sglang_default, 560, 48),
     "sglang-engine": (cases_engines.case_sglang_engine, 560, 48),
@@ -78,10 +79,10 @@ BY_DEFAULT = ["abi", "counter", "counter-snapshotctl", "full-gpu", "two-process"
               "turns-classic", "frameworks"]
 # For --all, the most important first: what has to be seen on a real GPU before a release.
 PLAN = {
+    "the main job": ["vllm-auto", "label"],
     "correct": ["counter-snapshotctl", "two-process", "frameworks", "memory", "llama", "vllm"],
     "across a network": ["network"],
-    "engines as people run them": ["vllm-default", "vllm-engine", "vllm-auto", "sglang-default", "sglang-engine",
-                                   "label", "crowded"],
+    "engines as people run them": ["vllm-default", "vllm-engine", "sglang-default", "sglang-engine", "crowded"],
     "other programs": ["abi", "rules", "programs", "allocations", "overhead"],
     "speed beside the way by hand": ["memory-driver", "memory-classic", "llama-classic"],
     "several GPUs": ["ranks", "vllm-parallel"],

@@ -9,7 +9,7 @@ import pytest
 from harness import SOURCE, contains, equal, program, stores
 
 pytestmark = pytest.mark.usefixtures("own_network")
-PASS = ["vllm", "network", "vllm-default", "vllm-engine", "vllm-auto", "sglang-default", "sglang-engine", "crowded",
+PASS = ["vllm-auto", "vllm", "network", "vllm-default", "vllm-engine", "sglang-default", "sglang-engine", "crowded",
         "rules", "allocations", "ranks", "vllm-parallel"]
 
 
@@ -50,6 +50,7 @@ def test_plan_runs_in_order_and_once_for_a_commit(plan):
     equal(passed(plan("newer", "rules")[1]), ["rules"])
     output, verdicts = plan("newer", "--all")
     equal(passed(verdicts), [name for name in PASS if name != "rules"])
+    contains(output, "empty cache, no limit: processor seconds all ")
     contains(output, "not run: memory, all of it: needs a real GPU")
     contains(output, "not run: ranks, 4 GPUs: this machine has 2")
     equal(output.splitlines()[-1], f"{len(PASS)} passed, 0 failed, 12 skipped")
@@ -57,9 +58,10 @@ def test_plan_runs_in_order_and_once_for_a_commit(plan):
 
 
 def test_plan_begins_no_case_that_may_be_cut_short(plan):
+    stores.tool("minio")
     output, verdicts = plan("one", "--all", "--seconds", "500")
-    equal(passed(verdicts), ["vllm"])
-    contains(output, "not run: network: no time was left")
+    equal(passed(verdicts), ["vllm-auto"])
+    contains(output, "not run: label: no time was left")
 
 
 @pytest.mark.parametrize(("option", "value"), [("--bin", "nothing"), ("--criu", "/"), ("--stand-in", "nothing"),
