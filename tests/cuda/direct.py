@@ -21,7 +21,7 @@ from preloaded import (NEVER_PAUSES, TWO_GPUS, Program, never_pauses, odd, on_tw
                        saved_twice, stopped, taking_part)
 from support import GPU_A, GPU_B, WAIT, program, status_field
 
-from harness import alive, check, tree, wait_until
+from harness import alive, check, contains, equal, read, run, tree, wait_until
 
 pytestmark = pytest.mark.fake_only
 SYS_PIDFD_GETFD = 438
@@ -65,6 +65,22 @@ def test_program_of_another_user(setup):
         source = Program(setup, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, options=("--user", "nobody"))
         check(status_field(source.pid, source.pid, "Uid").split()[0] != "0", "it runs as root")
         saved_twice(source)
+
+
+def test_program_with_the_pids_of_the_machine(setup):
+    source = Program(setup, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, options=("--host-pids",))
+    contains(read(f"/proc/{source.pid}/maps"), "/libstasis-gpumem.so")
+    saved_twice(source)
+
+
+@pytest.mark.parametrize(("options", "preloaded"), [([], "/run/stasis/libstasis-gpumem.so"), (["--host-pids"], "")])
+def test_default_on_a_machine_with_a_gpu(setup, options, preloaded):
+    with_gpu = ('mount -t tmpfs dev "$0" && cp -a /dev/null "$0" && mkdir "$0/shm" && touch "$0/nvidiactl" && '
+                'mount --move "$0" /dev && exec "$@"')
+    (setup.folder / "dev").mkdir()
+    done = run("unshare", "--mount", "sh", "-c", with_gpu, setup.folder / "dev", program("SNAPSHOTCTL"), "--root",
+               setup.folder / "store", "run", *options, "--", "sh", "-c", 'echo "$LD_PRELOAD"')
+    equal((done.stdout, done.stderr), (f"{preloaded}\n", ""))
 
 
 @pytest.mark.long

@@ -84,14 +84,18 @@ static int set_up_stdio(const struct supervisor_stdio *stdio)
     return 0;
 }
 
-/* Puts the library in front of others in LD_PRELOAD. */
-static int preload_gpu_library(void)
+/* Puts the library in front of others in LD_PRELOAD. Only a workload with mounts of its own has a
+ * copy of it. */
+static int preload_gpu_library(enum workload_mode mode)
 {
     const char *others = getenv("LD_PRELOAD");
-    CLEANUP(free_ptr)
-    char *all = others && *others ? text_format("%s:%s", SUPERVISOR_GPU_LIBRARY, others)
-                                  : text_copy(SUPERVISOR_GPU_LIBRARY);
+    CLEANUP(free_ptr) char *installed = NULL, *all = NULL;
+    int r = mode == WORKLOAD_HOST_PIDS ? installation_find(PART_GPU_LIBRARY, &installed, NULL) : 0;
+    const char *library = installed ? installed : SUPERVISOR_GPU_LIBRARY;
 
+    if (r < 0)
+        return r;
+    all = others && *others ? text_format("%s:%s", library, others) : text_copy(library);
     return setenv("LD_PRELOAD", all, 1) < 0 ? -errno : 0;
 }
 
@@ -126,7 +130,7 @@ static int add_variables(const struct workload_request *request)
         if (putenv((char *)(uintptr_t)*variable) != 0)
             return -errno;
     }
-    return request->preload_gpu_library ? preload_gpu_library() : 0;
+    return request->preload_gpu_library ? preload_gpu_library(request->mode) : 0;
 }
 
 /* `step` is the one that has failed, or the last. */

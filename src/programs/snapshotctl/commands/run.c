@@ -119,12 +119,15 @@ static const char **command_of(const struct invocation *invocation)
     return command;
 }
 
+/* With --host-pids, a snapshot needs the installed library, which an upgrade replaces. So that is
+ * not the default. */
 static bool wants_gpu_library(const struct invocation *invocation)
 {
     const char *method = option_text(invocation, "gpu-memory");
 
     return text_equal(method, "direct") ||
-           (text_equal(method, "auto") && access("/dev/nvidiactl", F_OK) == 0);
+           (text_equal(method, "auto") && !option_flag(invocation, "host-pids") &&
+            access("/dev/nvidiactl", F_OK) == 0);
 }
 
 /* Returns all variables that the command gets, as a new array. */

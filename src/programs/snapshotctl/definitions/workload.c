@@ -86,7 +86,7 @@ static const struct option_definition run_options[] = {
      .help = "How GPU memory is copied into snapshots",
      .more = "direct: by Stasis, at the full speed of the bus, with a small library that is loaded "
              "into the workload (LD_PRELOAD). driver: by the NVIDIA driver, which is slower. auto: "
-             "direct if the machine has an NVIDIA GPU.",
+             "direct if the machine has an NVIDIA GPU, except with --host-pids.",
      .example = "snapshotctl run --gpu-memory driver -- ./simulation"},
     {.name = "host-ipc",
      .type = VALUE_FLAG,
