@@ -330,8 +330,8 @@ class Snapshotctl:
         return json.loads(done.stdout)
 
     def start(self, *arguments):
-        return self.must("run", "--detach", "--name", "one", "--", program("CUDA_WORKLOAD"),
-                         "--megabytes", 4, *arguments)["pid"]
+        return self.must("run", "--detach", "--name", "one", "--gpu-memory", "driver", "--",
+                         program("CUDA_WORKLOAD"), "--megabytes", 4, *arguments)["pid"]
 
     def wait_ready(self):
         wait_until(lambda: "ready" in self.run("logs", "one").stdout, "the workload")

@@ -39,6 +39,7 @@ def directory_with_stand_in():
             (top / name).mkdir()
         (top / "parts/criu-inside.so").symlink_to(program("tests/root/workloads/criu-inside-stand-in.so"))
         (top / "parts/stasis-root").symlink_to(program("src/host/workload/stasis-root"))
+        (top / "parts/libstasis-gpumem.so").symlink_to(program("src/host/gpu/memory/libstasis-gpumem.so"))
         (top / "parts/criu-plugins").symlink_to(program("src/host/criu/plugin"))
         patch.setenv("STASIS_LIBEXEC", str(top / "parts"))
         yield str(top / "cases")

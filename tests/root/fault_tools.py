@@ -367,7 +367,8 @@ class Source:
         return self.name
 
     def start(self):
-        answer = self.setup.must("run", "--detach", "--name", self.name, "--", *self.command())
+        answer = self.setup.must("run", "--detach", "--name", self.name, "--gpu-memory", "driver", "--",
+                                 *self.command())
         self.settle(answer["pid"], ready=True)
         return self
 

@@ -238,7 +238,7 @@ def test_a_daemon_outlives_its_command(product):
 def test_a_link_instead_of_a_program(product):
     """The snapshot must not get files that the workload may not read."""
     script = "ln -s /etc/shadow /run/stasis/libstasis-gpumem.so; echo ready; sleep 1000"
-    workload = product.run("w", [], ["sh", "-c", script])
+    workload = product.run("w", ["--gpu-memory", "driver"], ["sh", "-c", script])
     wait_until(lambda: "ready" in workload.log.text(), "ready")
     contains(product.start("checkpoint", "w").stderr, "libstasis-gpumem.so of the workload: Too many levels")
 
