@@ -16,10 +16,10 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from process import timed
-from usage import machine_seconds, processor_seconds
 
 from harness import stores, wait_until
 from harness.link import LIKE_A_CLOUD, Link
+from harness.processes import machine_seconds, processor_seconds
 
 PORT, START_SECONDS = 8000, 1200
 QUESTION = {"prompt": "The largest ocean is", "max_tokens": 1, "temperature": 0, "logprobs": 3}

@@ -12,9 +12,9 @@ import time
 from collections.abc import Iterator
 
 from engine_machine import CHECKPOINT, QUESTION, Bench, await_engine
-from usage import processor_seconds
 
 from harness import run, wait_until
+from harness.processes import processor_seconds
 
 WAYS = ("with", "without")
 

@@ -11,18 +11,6 @@ from typing import Self
 from harness import Skip, check, read, tree, wait_until
 
 
-def processor_seconds(pid: int) -> float:
-    """Without those of its children; 0 if it has gone."""
-    fields = read(f"/proc/{pid}/stat").rpartition(")")[2].split()
-    return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
-
-
-def machine_seconds() -> float:
-    """For which all processors together were busy."""
-    user, nice, system, _idle, _waiting, interrupts, soft_interrupts = map(int, read("/proc/stat").split()[1:8])
-    return (user + nice + system + interrupts + soft_interrupts) / os.sysconf("SC_CLK_TCK")
-
-
 def program_of(pid: int) -> pathlib.Path:
     """The root if it has gone."""
     try:

@@ -5,10 +5,8 @@ It has only two cold starts, and the one that matters less comes last, so it sui
 The weights come from a seed, so all of them go through the bucket.
 """
 
-import os
 import pathlib
 import shutil
-import time
 from typing import Any
 
 from case import Case, Snapshotctl
@@ -47,13 +45,6 @@ def restore(case: Case, tool: Snapshotctl, vllm: Vllm, label: str, before: Any) 
     return seconds, read_link_bytes() - carried
 
 
-def start_plain(case: Case, vllm: Vllm) -> float:
-    """Without Stasis. Returns the seconds to its answer."""
-    label, begin = vllm.start_label(), time.monotonic()
-    vllm.ready(label, begin, case.start(vllm.argv(), "vllm.log", env=os.environ | vllm.environment))
-    return float(case.numbers[label])
-
-
 def case_vllm_auto(case: Case, env: Environment) -> None:
     vllm, cache, seconds = Vllm(case, env, stock=True), case.folder / "cache", {}
     vllm.options.append("--enable-sleep-mode")
@@ -74,6 +65,6 @@ def case_vllm_auto(case: Case, env: Environment) -> None:
         # Only `restore` reports its phases.
         shutil.rmtree(cache)
         vllm.restore(tool, "`restore`, empty cache, no limit", before, tool.call("list")["snapshots"][0]["id"])
-        plain = start_plain(case, vllm)
+        _, _, plain = vllm.start_plain()
     for name, restored in seconds.items():
         case.goal(f"{name}: times as fast as cold", plain / restored, at_least=10)

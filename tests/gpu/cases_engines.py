@@ -2,7 +2,6 @@
 """Inference engines: without a profile and by hand, as people run them, and in a pod with the label."""
 
 import json
-import os
 import shutil
 import sys
 import time
@@ -76,10 +75,7 @@ def checkpoint(case, tool, label, *arguments):
 
 def save_by_hand(case, env, vllm):
     """Starts another server, without the product. Returns its images, its answer and the seconds of saving."""
-    label, start = vllm.start_label(), time.monotonic()
-    server = case.start([env.program("without-io-uring"), *vllm.argv()], "vllm.log",
-                        start_new_session=True, env={**os.environ, **vllm.environment})
-    before = vllm.ready(label, start, server)
+    server, before, _ = vllm.start_plain(env.program("without-io-uring"), start_new_session=True)
     classic = Classic(case, env.cuda_checkpoint, env.criu, server.pid, env.work / "classic")
     case.processes.disown(server.child)
     seconds = classic.checkpoint(200)

@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import json
+import os
 import random
 import time
 import urllib.error
@@ -71,6 +72,13 @@ class Server:
         label, start = self.start_label(), time.monotonic()
         workload = tool.run(self.name, *self.argv(), env=self.environment)
         return workload, self.ready(label, start, workload)
+
+    def start_plain(self, *prefix, **options):
+        """Without the product. Returns the workload, its answer and the seconds to that."""
+        label, start = self.start_label(), time.monotonic()
+        workload = self.case.start([*prefix, *self.argv()], f"{self.name}.log", env=os.environ | self.environment,
+                                   **options)
+        return workload, self.ready(label, start, workload), self.case.numbers[label]
 
     def start_label(self):
         """Flags are a part of the keys in the caches."""

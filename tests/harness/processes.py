@@ -65,6 +65,18 @@ def all_pids():
     return [int(name) for name in os.listdir("/proc") if name.isdigit()]
 
 
+def processor_seconds(pid: int) -> float:
+    """Without those of its children; 0 if it has gone."""
+    fields = read(f"/proc/{pid}/stat").rpartition(")")[2].split()
+    return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
+def machine_seconds() -> float:
+    """For which all processors together were busy."""
+    user, nice, system, _idle, _waiting, interrupts, soft_interrupts = map(int, read("/proc/stat").split()[1:8])
+    return (user + nice + system + interrupts + soft_interrupts) / os.sysconf("SC_CLK_TCK")
+
+
 def arguments_of(pid):
     """The command line as one text, with zeros between the words."""
     return read(f"/proc/{pid}/cmdline")
