@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Today's programs open the records and snapshots of each release: tests/fixtures/README.md."""
+import contextlib
 import json
 import os
 import pathlib
@@ -8,17 +9,19 @@ import shutil
 import signal
 import sys
 import tarfile
+import time
 
 import pytest
 from formats import MACHINE_LACKS, check, directory_in_snapshots  # noqa: F401 (a fixture)
 
 from harness import SOURCE, Skip, alive, contains, equal, program, read, stores
+from harness.cloud_servers import Azurite
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl, expect_gone
 
 FIXTURES = SOURCE / "tests/fixtures"
 sys.path.append(str(FIXTURES))
-from scene import CUDA_WORKLOAD, DIRECTORY, LARGE_FILE, container  # noqa: E402
+from scene import CUDA_WORKLOAD, DIRECTORY, LARGE_FILE, ask_server, container, start_with_flag  # noqa: E402
 
 pytestmark = needs_root
 ROOT = DIRECTORY / "root"
@@ -118,25 +121,117 @@ def test_running_workload(product, archive, folder):
     equal((copy.name, alive(copy.pid)), ("running", True))
 
 
-@archives("stores")
-@pytest.mark.parametrize("server_type", [stores.Minio, stores.Registry], ids=["bucket", "registry"])
-def test_object_stores(product, archive, server_type, folder, monkeypatch, own_network):
-    unpack(archive, folder)
-    with tarfile.open(FIXTURES / "format-2/pid.tar.xz") as tar:
-        tar.extractall(DIRECTORY, [member for member in tar if not member.name.startswith("root")])
-    with server_type() as server:
+@pytest.fixture(name="serve")
+def server_with_archive(product, folder, monkeypatch, own_network):
+    """A function that starts a server with the stores of an archive. Their snapshot is that of format-2/pid.tar.xz."""
+    def serve(server_type, archive):
+        unpack(archive, folder)
+        server = servers.enter_context(server_type())
         if server_type is stores.Registry:
             shutil.copytree(folder / "registry", server.folder / "data", dirs_exist_ok=True)
         else:
             for path in folder.glob("bucket/*/*/*"):
                 server.call("PUT", f"/{stores.BUCKET}/{path.relative_to(folder / 'bucket')}", path.read_bytes())
-        for name, value in server.environment.items():
+        store = server.store("plain")
+        for name, value in store.environment.items():
             monkeypatch.setenv(name, value)
-        log = (DIRECTORY / "log").read_bytes()
-        for name, keys in (("plain", []), ("protected", ["--keys", str(folder / "keys")])):
-            (DIRECTORY / "log").write_bytes(log)
-            product.store = ["--store", server.store(name).url, "--cache", "none", *keys]
-            check(product, "pid")
+        product.store = ["--store", store.url, "--cache", "none"]
+        return store
+
+    with tarfile.open(FIXTURES / "format-2/pid.tar.xz") as tar:
+        tar.extractall(DIRECTORY, [member for member in tar if not member.name.startswith("root")])
+    with contextlib.ExitStack() as servers:
+        yield serve
+
+
+def states_in_store(product):
+    return [(one["id"], one["state"]) for one in product.call("list")["snapshots"]]
+
+
+@archives("stores")
+@pytest.mark.parametrize("server_type", [stores.Minio, stores.Registry], ids=["bucket", "registry"])
+def test_object_stores(product, archive, server_type, serve, folder):
+    protected = serve(server_type, archive).server.store("protected")
+    log = (DIRECTORY / "log").read_bytes()
+    check(product, "pid")
+    (DIRECTORY / "log").write_bytes(log)
+    product.store = ["--store", protected.url, "--cache", "none", "--keys", str(folder / "keys")]
+    check(product, "pid")
+
+
+@archives("azure")
+@pytest.mark.long(but=["release-175a5003"])
+def test_snapshot_in_azure(product, archive, serve):
+    serve(Azurite, archive)
+    equal((states_in_store(product), product.call("verify", "pid")["sound"]), ([("pid", "complete")], True))
+    check(product, "pid")
+
+
+@archives("parts")
+@pytest.mark.long(but=["release-175a5003"])
+def test_snapshot_in_parts(product, archive, serve):
+    store = serve(stores.Registry, archive)
+    tags = store.tags()
+    equal(len(store.document("pid.v1")["manifests"]), 2, "parts")
+    product.call("gc", "--grace", "0s")
+    equal((store.tags(), states_in_store(product)), (tags, [("pid", "complete")]))
+    equal(product.call("verify", "pid")["sound"], True)
+    check(product, "pid")
+    product.call("delete", "pid")
+    product.call("gc", "--grace", "0s")
+    equal(store.tags(), [])
+
+
+def unpack_flag(archive):
+    """Returns the id of its snapshot. The histories are used today, or they would expire."""
+    for history in unpack(archive).glob("root/.auto/*"):
+        history.touch()
+    return next(ROOT.glob("auto-*/versions/1")).parents[1].name
+
+
+def skip_without_criu(line):
+    for code in MACHINE_LACKS:
+        if f"[{code}]" in line:
+            raise Skip(code)
+    return line
+
+
+@archives("flag")
+def test_flag_restores_with_new_seeds(product, archive, own_network):
+    name = unpack_flag(archive)
+    source = load(DIRECTORY / "answer.json")
+    twisters = {source["twister"]}
+    for _ in range(2):
+        with start_with_flag(product.program) as line:
+            contains(skip_without_criu(line), f"restored {name}@1 in ", ". Its cold start took ")
+            answer = ask_server()
+        equal((answer["start"], answer["settings"], read(DIRECTORY / "own")),
+              (source["start"], "of the source", "of the source"))
+        equal((int(source["flag"], 16), int(answer["flag"], 16)), (1, 0), "the flag by which a library notices a fork")
+        twisters.add(answer["twister"])
+    equal(len(twisters), 3, "states of Python's generator in the source and two copies")
+
+
+@archives("flag")
+def test_flag_notices_a_changed_file(product, archive, own_network):
+    name = unpack_flag(archive)
+    (DIRECTORY / "settings").write_text("of the SOURCE")
+    with start_with_flag(product.program) as line:
+        contains(skip_without_criu(line), f"{DIRECTORY}/settings has changed since the workload read it",
+                 "[file-changed]", f"and saved {name}@2 ")
+        equal(ask_server()["settings"], "of the SOURCE")
+    equal([one["reference"] for one in product.call("list")["snapshots"]], [f"{name}@2"])
+
+
+@archives("flag")
+def test_flag_remembers_a_failed_save(product, archive, own_network):
+    # The release has set a pause of 16 minutes, which begins anew here.
+    name = unpack_flag(archive)
+    history, = (path for path in ROOT.glob(".auto/*.json") if path.stem != name)
+    history.write_text(re.sub(r'("retry": )\d+', rf"\g<1>{int(time.time()) + 16 * 60}", history.read_text()))
+    with start_with_flag(product.program, "failing.json") as line:
+        contains(skip_without_criu(line), f"{name} differs in the profile [snapshot-missing]",
+                 "(source-asleep) [auto-backoff]")
 
 
 @pytest.fixture(name="driver")
@@ -191,7 +286,7 @@ def test_suspended_into_files(product, driver, archive, folder):
 @archives("container")
 def test_container_is_read(product, archive):
     unpack(archive)
-    equal([(one["id"], one["state"]) for one in product.call("list")["snapshots"]], [("container", "complete")])
+    equal(states_in_store(product), [("container", "complete")])
     contains(json.dumps(product.call("inspect", "container")), "/counter", "rootfs.tar", "memory-1.tar")
     product.call("verify", "container")
 
