@@ -204,6 +204,39 @@ def weights_on_another_volume(case):
     case.restore(case.target(usual(case), "python", mounts=mounts("1", "two")), "one")
 
 
+# Maps a compiled kernel, and keeps the clock of libuuid open.
+COMPILED = """
+import mmap, os, time
+with open('/volume/kernel.so', 'rb') as file:
+    code = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ | mmap.PROT_EXEC)
+os.makedirs('/tmp/var/lib/libuuid')
+clock = open('/tmp/var/lib/libuuid/clock.txt', 'w+', 1)
+clock.write('clock: 0123 tv: 0000000000000001 00000002 adj: 00000000    \\n')
+while True:
+    clock.seek(0)
+    print('build', chr(code[-1]), clock.read(11), flush=True)
+    time.sleep(0.1)"""
+
+
+def kernels_on_another_volume(case):
+    """Each node has a compile cache of its own."""
+    def options(volume):
+        for path in volume, *volume.iterdir():
+            os.chown(path, **OWN)
+        return {"mounts": [(volume, "/volume")], **FEW}
+
+    source = case.run(usual(case), "python", ["env", "TRITON_CACHE_DIR=/volume", "python3", "-c", COMPILED],
+                      **options(case.volume(**{"kernel.so": "a" * 300000})))
+    source.wait_text("build a clock: 0123")
+    case.checkpoint_and_end(source)
+    for files in {}, {"kernel.so": "b" * 200000}:
+        volume = case.volume(**files)
+        target = case.target(usual(case), "python", **options(volume))
+        case.restore(target, "one")
+        target.wait_text("build a clock: 0000")
+        equal((volume / "kernel.so").read_text()[0], "b" if files else "a", "the build on the volume")
+
+
 def log_on_a_volume(case):
     """As with `program > /volume/log`. What was written there since stays."""
     volume = case.volume()
@@ -494,6 +527,7 @@ def cases():
     yield "files: what only others may read", files_that_others_may_read
     yield "files: of a volume, of another size", files_of_another_size
     yield "files: weights on another volume", weights_on_another_volume
+    yield "files: kernels on another volume", kernels_on_another_volume
     yield "files: log on a volume", log_on_a_volume
     yield "files: of an excluded directory", files_of_an_excluded_directory
     yield "files: of an emptyDir", files_of_an_empty_directory

@@ -94,6 +94,8 @@ struct rootfs_apply_options {
     const struct credentials *creator;
     /* contents of large files; NULL: an archive that refers to some is refused */
     const struct bulk *bulk;
+    /* Only for kept_files_restore(): for some absolute paths, the path to create instead. */
+    const json_t *aliases;
 };
 
 /* Returns whether a process could have made a file with this owner and mode, which may have the

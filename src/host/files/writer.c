@@ -17,6 +17,7 @@
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
+#include "base/proc/uuid-clock.h"
 #include "host/files/ids.h"
 #include "host/files/large-files.h"
 #include "host/files/path.h"
@@ -259,6 +260,22 @@ static int write_contents(struct rootfs_writer *writer, struct archive_entry *en
     return r == 0 && at == 0 ? write_hole(writer, size < PIECE ? size : PIECE, path, error) : r;
 }
 
+/* It keeps its size, which CRIU compares. libuuid fills its line up with blanks, too. */
+static int write_unset_clock(struct rootfs_writer *writer, int size, const char *path,
+                             struct error *error)
+{
+    CLEANUP(free_ptr) char *line = text_format("%-*s\n", size - 1, UUID_CLOCK_UNSET);
+    int r = write_header(writer, path, error);
+
+    if (r < 0)
+        return r;
+    writer->summary.files++;
+    writer->summary.bytes += (uint64_t)size;
+    return archive_write_data(writer->archive, line, (size_t)size) != size || writer->broken
+               ? writer_error(writer, path, error)
+               : 0;
+}
+
 /* The archive only gets a hole and the number of the file in the bulk data. */
 static int add_large_file_reference(struct rootfs_writer *writer, int fd, const char *path,
                                     const struct statx *st, struct error *error)
@@ -291,6 +308,8 @@ static int add_regular_file(struct rootfs_writer *writer, int directory, const c
     if (fd < 0)
         return rootfs_save_error(error, fd, path);
     archive_entry_set_size(writer->entry, size);
+    if (file_is_uuid_clock(path) && size >= (int64_t)sizeof UUID_CLOCK_UNSET && size <= PIECE)
+        return write_unset_clock(writer, (int)size, path, error);
     if (writer->large && large_file_is_worthwhile(st)) {
         r = add_large_file_reference(writer, steal_fd(&fd), path, st, error);
         if (r < 0)

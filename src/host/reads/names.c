@@ -54,6 +54,10 @@ static const char *const cache_files[] = {"*/.cache/*",
                                           "*/modelinfos/*",
                                           NULL};
 
+/* Only a start that fills a compile cache reads these, and their updates keep compiled code valid.
+ */
+static const char *const system_headers[] = {"/usr/include/*", "/usr/lib/gcc/*", NULL};
+
 /* A Python package may have a folder of such a name, too. */
 static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", "*/ComputeCache/*",
                                                      NULL};
@@ -254,7 +258,7 @@ bool read_names_differ_by_design(const struct read_names *names, const char *rea
     if (pattern_matches_any(real, installed_files) ||
         (json_object_get(names->named, real) && !json_object_get(names->caches, real)))
         return false;
-    return pattern_matches_any(real, cache_files) ||
+    return pattern_matches_any(real, cache_files) || pattern_matches_any(real, system_headers) ||
            (pattern_matches_any(real, cache_files_but_python) && !text_ends_with(real, ".py")) ||
            find_nearest_folder(names->caches, real, &rest);
 }

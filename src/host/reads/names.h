@@ -38,5 +38,6 @@ char *read_names_find_path(const struct read_names *names, const char *real);
 /* Returns where an absolute path leads now, or NULL. The caller frees it. */
 char *read_names_resolve(const struct read_names *names, const char *path);
 
-/* Whether the file describes the machine, is a log or a pid file, or is in a cache. */
+/* Whether the file describes the machine, is a log, a pid file or a header of the system, or is in
+ * a cache. */
 bool read_names_differ_by_design(const struct read_names *names, const char *real);

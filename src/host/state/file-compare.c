@@ -10,10 +10,12 @@
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
+#include "base/proc/uuid-clock.h"
 #include "data/format/manifest.h"
 #include "data/snapshot/snapshot.h"
 #include "host/files/reader.h"
 #include "host/files/writer.h"
+#include "host/state/compiled-kernels.h"
 #include "host/state/digest-cache.h"
 #include "host/state/file-identity.h"
 #include "host/state/file-preload.h"
@@ -39,6 +41,7 @@ struct file_comparison {
     json_t *unread_entries;       /* for each of them, [saved, now] */
     json_t *kept;                 /* paths that the restore creates; NULL: not read yet */
     bool kept_unknown;
+    json_t *aliased; /* entries for the aliases of compiled kernels */
 };
 
 static void file_comparison_done(struct file_comparison *comparison)
@@ -48,6 +51,7 @@ static void file_comparison_done(struct file_comparison *comparison)
     file_digests_done(&comparison->unread);
     json_decref(comparison->unread_entries);
     json_decref(comparison->kept);
+    json_decref(comparison->aliased);
 }
 
 static struct file_comparison file_comparison_new(const struct state_files *files)
@@ -55,7 +59,8 @@ static struct file_comparison file_comparison_new(const struct state_files *file
     return (struct file_comparison){.files = files,
                                     .refused = {.text = BUFFER_INIT(LIST_MAXIMUM)},
                                     .noted = {.text = BUFFER_INIT(LIST_MAXIMUM)},
-                                    .unread_entries = json_array()};
+                                    .unread_entries = json_array(),
+                                    .aliased = json_array()};
 }
 
 static void differences_add(struct differences *list, const char *path, const char *change)
@@ -92,12 +97,66 @@ static bool has_digest_member(const json_t *saved, const char *member, const str
     return text_equal(json_member_text(saved, member), hex);
 }
 
+/* Returns false if the archive can't be read, which a later step of the restore reports. */
+static bool list_kept_files(struct snapshot *snapshot, const char *name, json_t *paths)
+{
+    static const struct rootfs_apply_options as_saved;
+    CLEANUP(rootfs_reader_done) struct rootfs_reader reader = ROOTFS_READER_INIT;
+    CLEANUP(close_fd) int archive = snapshot_open_file(snapshot, name);
+    struct rootfs_entry entry;
+    int r;
+
+    if (archive < 0)
+        return archive == -ENOENT;
+    r = rootfs_reader_open(&reader, archive, ROOT_OF_TREE, &as_saved, NULL);
+    while (r == 0 && (r = rootfs_reader_next(&reader, &entry, NULL)) > 0)
+        r = json_object_set_new_nocheck(paths, entry.path,
+                                        json_boolean(entry.kind != ENTRY_FILE || entry.size > 0));
+    return r == 0;
+}
+
+/* Returns NULL if the snapshot lacks the file, and false if it is empty there. */
+static const json_t *find_kept_file(struct file_comparison *comparison, const char *path)
+{
+    struct snapshot *snapshot = comparison->files->snapshot;
+
+    if (!comparison->kept) {
+        comparison->kept = json_object();
+        comparison->kept_unknown =
+            !list_kept_files(snapshot, KEPT_FILES_ARCHIVE, comparison->kept) ||
+            !list_kept_files(snapshot, KEPT_DIRECTORIES_ARCHIVE, comparison->kept);
+    }
+    return json_object_get(comparison->kept, path + 1);
+}
+
+/* Returns whether the copy gets the saved build of a compiled kernel beside that of the machine. */
+static bool choose_kernel_alias(struct file_comparison *comparison, const json_t *saved,
+                                const char *path)
+{
+    CLEANUP(free_ptr) char *alias = NULL;
+    json_t *entry;
+
+    if (has_identity_flag(saved, "kernel") && find_kept_file(comparison, path))
+        alias = compiled_kernel_alias(comparison->files->reading->root, path, saved);
+    if (!alias)
+        return false;
+    entry = json_deep_copy(saved);
+    (void)json_object_set_new(entry, "path", json_build_name(alias));
+    (void)json_object_del(entry, "kernel");
+    (void)json_object_del(entry, "required");
+    (void)json_array_append_new(comparison->aliased, entry);
+    (void)json_object_set_new_nocheck(comparison->files->aliases, path, json_string_nocheck(alias));
+    return true;
+}
+
 /* `change` is the end of a sentence. */
 static void add_file_change(struct file_comparison *comparison, const json_t *saved,
                             const char *change, bool refused)
 {
     CLEANUP(free_ptr) char *path = json_read_name(json_object_get(saved, "path"));
 
+    if (refused && choose_kernel_alias(comparison, saved, path))
+        return;
     refused &= !comparison->files->any_files;
     differences_add(refused ? &comparison->refused : &comparison->noted, path, change);
     if (has_identity_flag(saved, "output"))
@@ -178,34 +237,20 @@ static void compare_log(struct file_comparison *comparison, const json_t *saved,
     }
 }
 
-/* Returns false if the archive can't be read, which a later step of the restore reports. */
-static bool list_kept_files(struct snapshot *snapshot, const char *name, json_t *paths)
+static bool is_appended_output(const struct file_comparison *comparison, const json_t *saved)
 {
-    static const struct rootfs_apply_options as_saved;
-    CLEANUP(rootfs_reader_done) struct rootfs_reader reader = ROOTFS_READER_INIT;
-    CLEANUP(close_fd) int archive = snapshot_open_file(snapshot, name);
-    struct rootfs_entry entry;
-    int r;
-
-    if (archive < 0)
-        return archive == -ENOENT;
-    r = rootfs_reader_open(&reader, archive, ROOT_OF_TREE, &as_saved, NULL);
-    while (r == 0 && (r = rootfs_reader_next(&reader, &entry, NULL)) > 0)
-        r = json_object_set_new_nocheck(paths, entry.path, json_true());
-    return r == 0;
+    return has_identity_flag(saved, "output") && comparison->files->append_output;
 }
 
-static void add_missing_file(struct file_comparison *comparison, const char *path)
+/* A large log is saved without its lines. */
+static void add_missing_file(struct file_comparison *comparison, const json_t *saved,
+                             const char *path)
 {
-    struct snapshot *snapshot = comparison->files->snapshot;
+    const json_t *has_contents = find_kept_file(comparison, path);
+    const bool may_be_empty = json_integer_value(json_object_get(saved, "size")) == 0 ||
+                              is_appended_output(comparison, saved);
 
-    if (!comparison->kept) {
-        comparison->kept = json_object();
-        comparison->kept_unknown =
-            !list_kept_files(snapshot, KEPT_FILES_ARCHIVE, comparison->kept) ||
-            !list_kept_files(snapshot, KEPT_DIRECTORIES_ARCHIVE, comparison->kept);
-    }
-    if (!comparison->kept_unknown && !json_object_get(comparison->kept, path + 1))
+    if (!comparison->kept_unknown && !json_is_true(has_contents) && !(has_contents && may_be_empty))
         differences_add(&comparison->refused, path, "is missing");
 }
 
@@ -292,10 +337,10 @@ static int compare_saved_file(struct file_comparison *comparison, const json_t *
                          "The manifest has an invalid description of %s", path);
     fd = file_find_regular(comparison->files->reading->root, path, &st);
     if (has_identity_flag(saved, "required") && (fd == -ENOENT || fd == -ENOTDIR))
-        add_missing_file(comparison, path);
+        add_missing_file(comparison, saved, path);
     if (has_identity_flag(saved, "required") && fd == -EINVAL)
         add_file_change(comparison, saved, "is no longer a regular file", true);
-    if (fd < 0 || (has_identity_flag(saved, "output") && comparison->files->append_output))
+    if (fd < 0 || is_appended_output(comparison, saved) || file_is_uuid_clock(path))
         return 0;
     return compare_file_contents(comparison, saved, path, fd, &st, error);
 }
@@ -339,6 +384,9 @@ int file_compare_opened(const json_t *list, const struct state_files *files, str
     CLEANUP(free_ptr) char *noted = NULL, *refused = NULL;
     int r = compare_saved_files(&comparison, list, error);
 
+    /* An alias that an earlier restore has left is used again, so it has to be intact. */
+    if (r == 0 && json_array_size(comparison.aliased) > 0)
+        r = file_compare_opened(comparison.aliased, files, error);
     if (r < 0)
         return r;
     noted = differences_format(&comparison.noted);

@@ -262,6 +262,7 @@ static void describe_file_use(json_t *identity, const struct file_identities_req
     set_identity_flag(identity, "stays_mapped", request->continues && is_mapped);
     set_identity_flag(identity, "output", file->output);
     set_identity_flag(identity, "mapped", only_mapped);
+    set_identity_flag(identity, "kernel", uses & FILE_USE_KERNEL);
     set_identity_flag(identity, "may_differ",
                       only_mapped ? kept_file_is_temporary(path, NULL)
                                   : request->mounts && !file->written &&

@@ -15,6 +15,7 @@ enum file_use {
     FILE_USE_MAPPED_FOR_WRITING = 1 << 4,
     FILE_USE_CODE = 1 << 5,   /* mapped as code */
     FILE_USE_LEASED = 1 << 6, /* opening it sends a signal to the process */
+    FILE_USE_KERNEL = 1 << 7, /* only from compiled_kernels_mark() */
 };
 
 /* Returns a new object that has the uses for each path, without deleted files. A Python server has

@@ -144,7 +144,13 @@ static int save_parents(struct save *save, const char *path, struct error *error
     return 1;
 }
 
-/* Returns whether a file in an open directory can and should be saved, with its attributes. */
+static bool is_only_written_log(const struct criu_file *file)
+{
+    return !file->read && (file->appended || (file->output && criu_file_has_log_name(file->name)));
+}
+
+/* Returns whether a file in an open directory can and should be saved, with the attributes that it
+ * gets in the archive. */
 static bool should_save_file(const struct save *save, int directory, const struct criu_file *file,
                              struct statx *ret_st)
 {
@@ -153,6 +159,7 @@ static bool should_save_file(const struct save *save, int directory, const struc
     const char *name = path_name(file->name);
     CLEANUP(close_fd) int fd = -1;
     uint64_t bytes;
+    bool fits;
 
     /* CRIU creates sockets and deleted files itself. */
     if (file->socket || text_starts_with(name, LINK_REMAP_PREFIX))
@@ -169,8 +176,14 @@ static bool should_save_file(const struct save *save, int directory, const struc
     if (!S_ISREG(ret_st->stx_mode))
         return S_ISFIFO(ret_st->stx_mode);
     bytes = ret_st->stx_blocks * 512;
-    if ((!created && (bytes > limit || bytes > KEPT_FILES_MAXIMUM - save->bytes)) ||
-        ret_st->stx_size > KEPT_LENGTH_MAXIMUM || (!file->opened && !may_be_read(save, ret_st)))
+    fits = (created || (bytes <= limit && bytes <= KEPT_FILES_MAXIMUM - save->bytes)) &&
+           ret_st->stx_size <= KEPT_LENGTH_MAXIMUM;
+    /* A copy needs the file, but not its lines. It continues as after a rotation. */
+    if (!fits && is_only_written_log(file)) {
+        ret_st->stx_size = ret_st->stx_blocks = 0;
+        fits = true;
+    }
+    if (!fits || (!file->opened && !may_be_read(save, ret_st)))
         return false;
     fd = name_open_file(directory, name);
     return fd >= 0;

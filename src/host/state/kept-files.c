@@ -236,6 +236,17 @@ static int restore_entry_if_missing(struct restore_job *provide, const struct ro
     return restore_entry_if_permitted(provide, directory, entry, error);
 }
 
+static int restore_entry_or_alias(struct restore_job *provide, struct rootfs_entry entry,
+                                  struct error *error)
+{
+    CLEANUP(free_ptr) char *whole = text_format("/%s", entry.path);
+    const char *alias = json_string_value(json_object_get(provide->options->aliases, whole));
+
+    if (alias)
+        entry.path = alias + 1;
+    return restore_entry_if_missing(provide, &entry, error);
+}
+
 static int restore_missing_entries(struct restore_job *provide, int archive, struct error *error)
 {
     struct rootfs_entry entry;
@@ -243,7 +254,7 @@ static int restore_missing_entries(struct restore_job *provide, int archive, str
 
     while (r == 0 && (r = rootfs_reader_next(&provide->reader, &entry, error)) > 0)
         r = !provide->includes || provide->includes(entry.path, provide->context)
-                ? restore_entry_if_missing(provide, &entry, error)
+                ? restore_entry_or_alias(provide, entry, error)
                 : 0;
     rootfs_reader_done(&provide->reader);
     free(provide->unmounted);

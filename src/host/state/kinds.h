@@ -23,6 +23,7 @@ struct state_files {
     struct snapshot *snapshot;
     bool any_files, append_output; /* as in the request of the restore */
     bool checks_models;            /* the restore checks all bytes of the snapshot's model files */
+    json_t *aliases; /* gains the alias for each path that needs one (compiled-kernels.h) */
     struct reporter *reporter;
 };
 

@@ -11,11 +11,12 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text-list.h"
 #include "base/basic/text.h"
-#include "base/proc/maps.h"
 #include "data/store/store.h"
 #include "host/files/path.h"
 #include "host/files/period.h"
+#include "host/state/compiled-kernels.h"
 #include "host/state/enter.h"
+#include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
 #include "host/workload/own-files.h"
 #include "operations/capture/steps.h"
@@ -124,31 +125,6 @@ static void warn_of_own_files(struct created_files *files)
                     text_format("%s is left out: %s", path, json_string_value(why)));
 }
 
-enum mapped_use { MAPPED_CODE = 1, MAPPED_WRITTEN = 2 };
-
-/* Returns a new object that has the enum mapped_use of each file that the tree has mapped. */
-static json_t *read_mapped_files(const struct process_tree *tree)
-{
-    json_t *uses = json_object();
-
-    for (size_t i = 0; i < tree->count; i++) {
-        CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
-
-        (void)mapping_table_read(tree->processes[i].pid, &table, NULL);
-        for (size_t j = 0; j < table.count; j++) {
-            const struct mapping *mapping = &table.mappings[j];
-            json_int_t use = (mapping->executable ? MAPPED_CODE : 0) |
-                             (mapping->shared && mapping->writable ? MAPPED_WRITTEN : 0);
-
-            if (mapping->kind != MAPPING_FILE || mapping->name[0] != '/')
-                continue;
-            use |= json_integer_value(json_object_get(uses, mapping->name));
-            (void)json_object_set_new_nocheck(uses, mapping->name, json_integer(use));
-        }
-    }
-    return uses;
-}
-
 struct mapped_search {
     int root;
     int64_t since;
@@ -157,7 +133,7 @@ struct mapped_search {
 };
 
 static void choose_mapped_file(struct created_files *files, struct mapped_search *search,
-                               const char *path)
+                               const char *path, bool is_kernel)
 {
     CLEANUP(close_fd) int directory = -1;
     CLEANUP(free_ptr) char *size = NULL;
@@ -170,7 +146,7 @@ static void choose_mapped_file(struct created_files *files, struct mapped_search
         return;
     directory = kept_file_open_parent(search->root, path + 1);
     if (directory < 0 ||
-        !(json_object_get(search->inherited, path) ||
+        !(is_kernel || json_object_get(search->inherited, path) ||
           name_is_newer(directory, path_name(path), search->since)) ||
         name_stat(directory, path_name(path), &st) < 0 || !S_ISREG(st.stx_mode))
         return;
@@ -182,25 +158,35 @@ static void choose_mapped_file(struct created_files *files, struct mapped_search
     if (fits)
         search->bytes += bytes;
     else
-        add_warning(files, "mapped-file-large",
-                    text_format("%s, of %s, is mapped and newer than the workload", path, size));
+        add_warning(
+            files, "mapped-file-large",
+            text_format("%s, of %s, is %s", path, size,
+                        is_kernel ? "a compiled kernel" : "mapped and newer than the workload"));
+}
+
+/* A container saves its other files with its changes, and its volumes are mostly shared. */
+static bool may_save_mapped_file(const struct capture_source *source, const char *path,
+                                 unsigned use)
+{
+    if (source->container)
+        return use & FILE_USE_KERNEL &&
+               container_role_of(&source->container->view, path) == MOUNT_VOLUME;
+    return path[0] == '/' && use & FILE_USE_MAPPED && !(use & FILE_USE_MAPPED_FOR_WRITING);
 }
 
 /* A file that is mapped for writing is data, such as a database. An old copy of it must not come
  * back in place of one that is missing. Code comes first, because no download can replace it. */
-static void find_new_mapped_files(const struct capture_source *source, int root,
+static void find_new_mapped_files(const struct capture_source *source, int root, json_t *uses,
                                   struct created_files *files)
 {
-    static const json_int_t order[] = {MAPPED_CODE, 0};
+    static const unsigned order[] = {FILE_USE_CODE, 0};
     const json_t *earlier = source->workload ? source->workload->created_files : NULL;
-    json_auto_t *uses = read_mapped_files(&source->tree), *inherited = json_object();
+    json_auto_t *inherited = json_object();
     struct mapped_search search = {
         .root = root,
         .since = process_start_date(source->workload ? source->workload->supervisor_start
                                                      : source->tree.processes[0].start_time),
         .inherited = inherited};
-    const char *path;
-    json_t *use;
 
     for (size_t i = 0; i < json_array_size(earlier); i++) {
         CLEANUP(free_ptr) char *name = json_read_name(json_array_get(earlier, i));
@@ -209,16 +195,18 @@ static void find_new_mapped_files(const struct capture_source *source, int root,
             (void)json_object_set_new_nocheck(inherited, name, json_true());
     }
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++) {
-        json_object_foreach(uses, path, use)
-        {
-            if (json_integer_value(use) == order[i])
-                choose_mapped_file(files, &search, path);
+        for (void *at = json_object_iter(uses); at; at = json_object_iter_next(uses, at)) {
+            const char *path = json_object_iter_key(at);
+            const unsigned use = file_uses_find(uses, path);
+
+            if ((use & FILE_USE_CODE) == order[i] && may_save_mapped_file(source, path, use))
+                choose_mapped_file(files, &search, path, use & FILE_USE_KERNEL);
         }
     }
     files->bytes = files->own.bytes + search.bytes;
 }
 
-static void find_created_files(struct capture *capture, int root, bool frozen)
+static void find_created_files(struct capture *capture, int root, json_t *uses, bool frozen)
 {
     struct created_files *files = &capture->created;
 
@@ -226,12 +214,13 @@ static void find_created_files(struct capture *capture, int root, bool frozen)
     files->mapped = json_object();
     files->warnings = json_object();
     find_own_files(capture, root, frozen, files);
-    find_new_mapped_files(&capture->source, root, files);
+    find_new_mapped_files(&capture->source, root, uses, files);
 }
 
 void capture_find_created_files(struct capture *capture)
 {
     CLEANUP(close_fd) int root = -1;
+    json_auto_t *uses = NULL;
 
     if (capture->source.container || capture->before_hooks)
         return;
@@ -239,7 +228,9 @@ void capture_find_created_files(struct capture *capture)
     root = open_root_of(capture->source.namespace_pid);
     if (root < 0)
         return;
-    find_created_files(capture, root, false);
+    uses = file_uses_read(&capture->source.tree);
+    compiled_kernels_mark(uses, &capture->source.tree, root);
+    find_created_files(capture, root, uses, false);
     warn_of_own_files(&capture->created);
 }
 
@@ -264,14 +255,14 @@ static void report_new_warnings(const struct capture *capture, const json_t *rep
     }
 }
 
-int capture_save_created_files(struct capture *capture, int root, struct error *error)
+int capture_save_created_files(struct capture *capture, int root, json_t *uses, struct error *error)
 {
     struct created_files *files = &capture->created;
     json_t *members = capture->extra_state.members;
     json_auto_t *reported = STEAL_PTR(files->warnings), *own = NULL;
     int r;
 
-    find_created_files(capture, root, true);
+    find_created_files(capture, root, uses, true);
     r = own_files_save(root, snapshot_writer_directory(capture->snapshot.writer), &files->own, &own,
                        error);
     if (r < 0)

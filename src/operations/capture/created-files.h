@@ -3,7 +3,7 @@
  * Files that a tree has created, and that no other machine has: its own temporary files
  * (host/workload/own-files.h), and files that it has mapped, such as compiled kernels in a cache.
  * They are found twice: for preflight, and when the tree is frozen. Containers save them with their
- * other changes. Private to src/operations/capture.
+ * other changes, except for compiled kernels on volumes. Private to src/operations/capture.
  */
 #pragma once
 
@@ -27,7 +27,9 @@ struct created_files {
 void capture_find_created_files(struct capture *capture);
 
 /* Fills it again, and saves the own files. The tree is frozen. Reports the warnings that are new.
- * The mapped files are left to kept_files_save(). Errors: those of own_files_save(). */
-int capture_save_created_files(struct capture *capture, int root, struct error *error);
+ * The mapped files are left to kept_files_save(). `uses` has the compiled kernels
+ * (host/state/compiled-kernels.h). Errors: those of own_files_save(). */
+int capture_save_created_files(struct capture *capture, int root, json_t *uses,
+                               struct error *error);
 
 void created_files_done(struct created_files *files);

@@ -12,6 +12,7 @@
 #include "base/proc/process.h"
 #include "base/proc/restricted-files.h"
 #include "host/criu/images/images.h"
+#include "host/state/compiled-kernels.h"
 #include "host/state/enter.h"
 #include "host/state/file-identity.h"
 #include "host/state/file-uses.h"
@@ -66,12 +67,11 @@ static int check_container_rights(const struct capture_snapshot *snapshot,
                  : criu_images_check_deleted(snapshot->images, snapshot->stored, threads, error);
 }
 
-static void save_kinds_of_state(struct capture *capture, int root, const struct criu_file *files,
-                                size_t count)
+static void save_kinds_of_state(struct capture *capture, int root, const json_t *uses,
+                                const struct criu_file *files, size_t count)
 {
     const pid_t pid = capture_source_main(&capture->source)->pid;
     CLEANUP(credentials_done) struct credentials user = CREDENTIALS_INIT;
-    json_auto_t *uses = file_uses_read(&capture->source.tree);
     struct file_identities_request request = capture_describe_files(capture, root, uses);
     const struct state_source source = {.tree = &capture->source.tree,
                                         .files = &request,
@@ -137,6 +137,7 @@ int capture_save_files(struct capture *capture, struct error *error)
         .context = capture,
     };
     struct criu_file *files = NULL;
+    json_auto_t *uses = NULL;
     int r = fault_point("capture-files", error);
 
     if (r < 0)
@@ -162,10 +163,12 @@ int capture_save_files(struct capture *capture, struct error *error)
         capture_container_find_used_mounts(source->container, files, request.count);
         r = capture_container_save(capture, files, request.count, error);
     }
-    if (r == 0)
-        save_kinds_of_state(capture, root, files, request.count);
-    if (r == 0 && !source->container)
-        r = capture_save_created_files(capture, root, error);
+    if (r == 0) {
+        uses = file_uses_read(&source->tree);
+        compiled_kernels_mark(uses, &source->tree, root);
+        save_kinds_of_state(capture, root, uses, files, request.count);
+        r = capture_save_created_files(capture, root, uses, error);
+    }
     request.created = capture->created.mapped;
     if (r == 0)
         r = kept_files_save(&request, error);

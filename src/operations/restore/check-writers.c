@@ -21,6 +21,7 @@
 #include "base/proc/descriptors.h"
 #include "base/proc/maps.h"
 #include "base/proc/process.h"
+#include "base/proc/uuid-clock.h"
 #include "host/criu/images/images.h"
 #include "host/state/remap.h"
 #include "operations/restore/steps.h"
@@ -71,7 +72,7 @@ static int compare_identities(const void *a, const void *b)
 static bool writes_file_of_others(const struct restore_present_files *present,
                                   const struct criu_file *file)
 {
-    return file->written && file->opened && !file->socket &&
+    return file->written && file->opened && !file->socket && !file_is_uuid_clock(file->name) &&
            !text_starts_with(file->name, "/proc/") && !text_starts_with(file->name, "/sys/") &&
            (!present->includes || present->includes(file->name, present->context)) &&
            !strstr(file->name, "/" LINK_REMAP_PREFIX);

@@ -5,6 +5,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/fault.h"
 #include "base/basic/interrupt.h"
+#include "host/criu/images/aliases.h"
 #include "host/criu/images/sizes.h"
 #include "host/state/file-compare.h"
 #include "host/state/file-digests.h"
@@ -15,17 +16,17 @@
  * that, so it begins anew as long as the files are being read. */
 static void report_files_read(void *context, uint64_t done, uint64_t total)
 {
-    const struct restore *restore = *(const struct restore **)context;
+    const struct restore *restore = context;
 
     reporter_bytes(restore->options->reporter, done, total);
     if (!restore->group) /* which limits each step instead */
         interrupt_set_timeout(restore->options->timeout_seconds);
 }
 
-int restore_compare_files(const struct restore *restore, struct error *error)
+int restore_compare_files(struct restore *restore, struct error *error)
 {
     const struct restore_options *options = restore->options;
-    const struct progress progress = {.update = report_files_read, .context = &restore};
+    const struct progress progress = {.update = report_files_read, .context = restore};
     const struct file_digests_options reading = {.root = restore->present.root,
                                                  .cache = options->digests,
                                                  .stall_seconds =
@@ -36,9 +37,14 @@ int restore_compare_files(const struct restore *restore, struct error *error)
                                       .any_files = restore->any_files,
                                       .append_output = restore->append_output,
                                       .checks_models = !options->skip_verify,
+                                      .aliases = json_object(),
                                       .reporter = options->reporter};
+    int r = state_check(snapshot_manifest(restore->snapshot), &files, error);
 
-    return state_check(snapshot_manifest(restore->snapshot), &files, error);
+    restore->aliases = files.aliases;
+    return r < 0 || json_object_size(restore->aliases) == 0
+               ? r
+               : criu_images_use_aliases(restore->images, restore->aliases, error);
 }
 
 int restore_accept_sizes(const struct restore *restore, struct error *error)

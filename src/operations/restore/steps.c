@@ -394,6 +394,7 @@ void restore_done(struct restore *restore)
     free(restore->gpus.device_map);
     criu_names_free(restore->directories);
     kept_files_done(&restore->kept);
+    json_decref(restore->aliases);
     snapshot_free(restore->snapshot);
     criu_installation_done(&restore->criu);
     close_fd(&restore->images);

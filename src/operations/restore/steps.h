@@ -115,7 +115,8 @@ struct restore {
     pid_t namespace_pid;               /* a process in the pid namespace of the restored; 0: ours */
     const struct credentials *creator; /* whose rights apply to their state; NULL: ours */
     struct kept_files kept;            /* files that were created for the processes */
-    uint64_t oom_kills;                /* oom_kill_count() at the beginning */
+    json_t *aliases;    /* of compiled kernels (host/state/compiled-kernels.h), or NULL */
+    uint64_t oom_kills; /* oom_kill_count() at the beginning */
 };
 
 #define RESTORE_INIT(an_ops, request)                            \
@@ -220,7 +221,7 @@ int restore_missing_files(struct restore *restore, int root,
 
 /* Checks that the present files have not changed (host/state/kinds.h). Errors: "file-changed",
  * "output-changed", "file-missing". */
-int restore_compare_files(const struct restore *restore, struct error *error);
+int restore_compare_files(struct restore *restore, struct error *error);
 
 /* Opens the model files below `present.root` with the rights of `creator`, whose user namespace may
  * be given, and begins to check them (models.c). Errors: "model-…". */

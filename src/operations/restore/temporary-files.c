@@ -13,6 +13,7 @@
 #include "base/basic/json-member.h"
 #include "base/basic/pattern.h"
 #include "base/basic/text.h"
+#include "base/proc/uuid-clock.h"
 #include "host/files/path.h"
 #include "host/workload/own-files.h"
 #include "host/workload/path-claims.h"
@@ -118,7 +119,7 @@ static bool writes_common_data(const struct temporary_files *own, const struct r
     for (size_t i = 0; i < own->opened_count; i++) {
         const struct criu_file *file = &own->opened[i];
 
-        if (file->written && !is_shared_log(restore, file) &&
+        if (file->written && !is_shared_log(restore, file) && !file_is_uuid_clock(file->name) &&
             !temporary_files_find(own, file->name) && is_stored_on_machine(file->name))
             return true;
     }

@@ -224,8 +224,8 @@ static int restore_remap_links(void *common, struct error *error)
  * deleted files. These exist only until CRIU has opened them. */
 static int prepare_files(struct tree_restore *restore, struct error *error)
 {
-    static const struct rootfs_apply_options as_saved;
     struct restore *common = &restore->common;
+    const struct rootfs_apply_options as_saved = {.aliases = common->aliases};
     int r = load_shared_memory(restore, error);
 
     if (r == 0)

@@ -13,6 +13,7 @@
 #include "base/basic/file.h"
 #include "base/basic/page.h"
 #include "base/basic/text.h"
+#include "base/proc/uuid-clock.h"
 #include "criu-images.pb-c.h"
 #include "host/criu/images/message.h"
 #include "host/criu/images/remapped.h"
@@ -66,6 +67,8 @@ static bool accepts_size(const struct criu_sizes_request *request, const Criu__R
 
     if (!file->has_size || !S_ISREG(now->st_mode))
         return false;
+    if (file_is_uuid_clock(file->name))
+        return true;
     /* Also at its old size: another copy may append to it before CRIU opens it. */
     if (json_object_get(request->logs, file->name) && (uint64_t)now->st_size >= file->size &&
         ((file->flags & O_ACCMODE) == O_RDONLY || file->flags & O_APPEND))

@@ -17,6 +17,7 @@
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "base/proc/restricted-files.h"
+#include "base/proc/uuid-clock.h"
 #include "host/state/kept-files.h"
 #include "host/state/remap.h"
 #include "host/workload/own-files.h"
@@ -298,7 +299,7 @@ static void check_written(struct inspection *inspection, const struct inspected 
     if (descriptor->kind == DESCRIPTOR_FILE && inspection->request->leave_running &&
         (descriptor->flags & O_ACCMODE) != O_RDONLY && !(descriptor->flags & O_PATH) &&
         !descriptor->deleted && !text_starts_with(descriptor->target, "/proc/") &&
-        !text_starts_with(descriptor->target, "/sys/") &&
+        !text_starts_with(descriptor->target, "/sys/") && !file_is_uuid_clock(descriptor->target) &&
         !is_private_file(inspection, descriptor->target))
         finding_add(inspection, "file-written", PREFLIGHT_WARN, inspected->process, NULL,
                     "descriptor %d is open for writing to %s", descriptor->fd, descriptor->target);

@@ -32,7 +32,8 @@ struct rootfs_apply_options target_apply_options(const struct container_restore 
     return (struct rootfs_apply_options){.ids = restore->target.ids,
                                          .devices = target_may_make_devices(restore),
                                          .creator = &restore->authority.credentials,
-                                         .bulk = restore->bulk};
+                                         .bulk = restore->bulk,
+                                         .aliases = restore->common.aliases};
 }
 
 static int open_archive(const struct container_restore *restore, const char *name,
