@@ -38,8 +38,8 @@ static void mark_mount(const struct marking *marking, const struct mount *mount)
     CLEANUP(close_fd) int point = -1;
 
     if (mount_is_pseudo(mount) || text_equal(mount->type, "autofs") ||
-        path_is_within(mount->point, "/dev") || path_is_within(mount->point, "/proc") ||
-        path_is_within(mount->point, "/sys") ||
+        (path_is_within(mount->point, "/dev") && !text_starts_with(mount->point, "/dev/shm/")) ||
+        path_is_within(mount->point, "/proc") || path_is_within(mount->point, "/sys") ||
         (marking->filter && !marking->filter(mount, marking->context)))
         return;
     point = file_open_in_root(marking->root, mount->point, O_PATH, 0);

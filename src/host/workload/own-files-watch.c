@@ -270,12 +270,14 @@ static void watch_private_mounts(struct own_files_watch *watch)
     }
 }
 
-/* The workload's /dev/shm is saved in another way. */
+/* The workload's /dev/shm is saved in another way. A folder that is there before the workload has
+ * run is one of the machine (machine-shm.h). */
 static void watch_tmpdir(struct own_files_watch *watch, const char *tmpdir)
 {
     CLEANUP(free_ptr) char *path = tmpdir && tmpdir[0] == '/' ? realpath(tmpdir, NULL) : NULL;
 
-    if (!path || text_equal(path, "/") || path_is_within(path, "/dev"))
+    if (!path || text_equal(path, "/") ||
+        (path_is_within(path, "/dev") && !text_starts_with(path, "/dev/shm/")))
         return;
     watch_directory(watch, path);
     if (!path_is_within(path, "/tmp") && !path_is_within(path, "/var/tmp") &&

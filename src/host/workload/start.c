@@ -22,6 +22,7 @@
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
 #include "host/reads/recorder.h"
+#include "host/workload/machine-shm.h"
 
 static const char *const stdio_names[] = {
     [STDIO_LOG] = "log", [STDIO_PTY] = "pty", [STDIO_INHERIT] = "inherit"};
@@ -437,6 +438,18 @@ static const char *find_tmpdir(const struct workload_request *request)
     return value;
 }
 
+static json_t *choose_machine_shm(const struct workload_request *request)
+{
+    json_t *paths = json_object();
+
+    if (request->private_shm && request->shows_machine_shm) {
+        machine_shm_choose(paths, request->command);
+        machine_shm_choose(paths, request->environment);
+        machine_shm_choose(paths, (const char *const *)environ);
+    }
+    return paths;
+}
+
 static int start_and_record(struct command *command, int directory, int lock,
                             struct workload *workload, struct supervisor *supervisor,
                             struct error *error)
@@ -445,10 +458,12 @@ static int start_and_record(struct command *command, int directory, int lock,
     CLEANUP(free_ptr) char *log_path = workload_path(request->state, request->name, "log");
     CLEANUP(close_fd) int root_process = -1, gpu_library = -1;
     CLEANUP(leaf_abandon) struct leaf recorder = LEAF_INIT;
+    json_auto_t *machine_shm = choose_machine_shm(request);
     struct supervisor_begun begun = {.root = -1, .main = -1};
     struct supervisor_plan plan = {
         .mode = request->mode,
         .private_shm = request->private_shm,
+        .machine_shm = machine_shm,
         .own_ipc = request->own_ipc,
         .stdio = request->stdio,
         .log_path = log_path,
