@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/fanotify.h>
@@ -27,6 +28,7 @@
 #include "base/basic/file.h"
 #include "base/basic/ipc-document.h"
 #include "base/basic/json-build.h"
+#include "base/basic/mount.h"
 #include "base/basic/text.h"
 #include "base/proc/mounts.h"
 #include "host/files/path.h"
@@ -37,6 +39,14 @@
 
 #define APPEARS (FAN_CREATE | FAN_MOVED_TO)
 #define DISAPPEARS (FAN_DELETE | FAN_MOVED_FROM)
+
+/* The subvolumes of a btrfs differ in the second half of their ids, and all events have the id of
+ * the top one. */
+static bool has_file_system_id(const struct statfs *fs, const void *id)
+{
+    return memcmp(&fs->f_fsid, id, sizeof fs->f_fsid / (fs->f_type == BTRFS_SUPER_MAGIC ? 2 : 1)) ==
+           0;
+}
 
 static bool path_exists(const char *path)
 {
@@ -123,7 +133,7 @@ static char *find_event_path(const struct own_files_watch *watch,
         const struct watched_directory *watched = &watch->directories[i];
         CLEANUP(free_ptr) char *directory = NULL;
 
-        if (memcmp(&watched->file_system, &subject->info->fsid, sizeof watched->file_system) == 0)
+        if (has_file_system_id(&watched->file_system, &subject->info->fsid))
             directory = find_directory_below(watched, subject->handle);
         if (directory)
             return path_join(directory, subject->name);
@@ -168,8 +178,7 @@ static bool is_event_in_view(const struct event_subject *subject, const char *pa
     CLEANUP(free_ptr) char *parent = path_parent(path);
     struct statfs fs;
 
-    return statfs(parent, &fs) < 0 ||
-           memcmp(&fs.f_fsid, &subject->info->fsid, sizeof fs.f_fsid) == 0;
+    return statfs(parent, &fs) < 0 || has_file_system_id(&fs, &subject->info->fsid);
 }
 
 static void handle_file_event(struct own_files_watch *watch, uint64_t mask, pid_t pid, void *rest)
@@ -221,6 +230,37 @@ void own_files_watch_update(struct own_files_watch *watch)
         count = read_file_events(watch);
 }
 
+static int mark_file_system(const struct own_files_watch *watch, int directory, const char *path)
+{
+    return fanotify_mark(watch->events, FAN_MARK_ADD | FAN_MARK_FILESYSTEM,
+                         APPEARS | DISAPPEARS | FAN_ONDIR, directory, path) < 0
+               ? -errno
+               : 0;
+}
+
+/* The kernel marks a btrfs only by its top subvolume, which most machines don't mount. So that is
+ * mounted for a moment, at no path. The mark stays, and covers all subvolumes. */
+static int mark_top_subvolume(const struct own_files_watch *watch, const char *path,
+                              const struct statfs *fs)
+{
+    CLEANUP(mount_table_done) struct mount_table table = MOUNT_TABLE_INIT;
+    const struct mount *mount =
+        mount_table_read(getpid(), &table, NULL) < 0 ? NULL : mount_table_find_path(&table, path);
+    CLEANUP(free_ptr) char *options = NULL;
+    CLEANUP(close_fd) int top = -1;
+    struct statfs found;
+
+    /* A second mount would make a read-only btrfs writable. */
+    if (!mount || !text_starts_with(mount->super_options, "rw"))
+        return -EXDEV;
+    options = text_format("source=%s,subvolid=5", mount->source);
+    top = mount_make_like("btrfs", options, 0);
+    /* In a container, the name of the device may stand for another one. */
+    if (top < 0 || fstatfs(top, &found) < 0 || !has_file_system_id(fs, &found.f_fsid))
+        return -EXDEV;
+    return mark_file_system(watch, top, ".");
+}
+
 /* Watches `path` as far as it is on its own file system, or with `on_root` on that of "/". Returns
  * false if the file system reports no events. */
 static bool add_watched_directory(struct own_files_watch *watch, const char *path, bool on_root)
@@ -228,6 +268,7 @@ static bool add_watched_directory(struct own_files_watch *watch, const char *pat
     const char *mount = on_root ? "/" : path;
     struct watched_directory *added;
     struct statfs fs;
+    int r;
 
     if (statfs(mount, &fs) < 0)
         return false;
@@ -235,15 +276,16 @@ static bool add_watched_directory(struct own_files_watch *watch, const char *pat
         const struct watched_directory *other = &watch->directories[i];
 
         if (path_is_within(path, other->path) &&
-            memcmp(&other->file_system, &fs.f_fsid, sizeof fs.f_fsid) == 0)
+            has_file_system_id(&other->file_system, &fs.f_fsid))
             return true;
     }
-    if (fanotify_mark(watch->events, FAN_MARK_ADD | FAN_MARK_FILESYSTEM,
-                      APPEARS | DISAPPEARS | FAN_ONDIR, AT_FDCWD, mount) < 0 ||
-        ARRAY_GROW(watch->directories, watch->directory_count) < 0)
+    r = mark_file_system(watch, AT_FDCWD, mount);
+    if (r == -EXDEV && fs.f_type == BTRFS_SUPER_MAGIC)
+        r = mark_top_subvolume(watch, mount, &fs);
+    if (r < 0 || ARRAY_GROW(watch->directories, watch->directory_count) < 0)
         return false;
     added = &watch->directories[watch->directory_count++];
-    *added = (struct watched_directory){.path = text_copy(path), .file_system = fs.f_fsid};
+    *added = (struct watched_directory){.path = text_copy(path), .file_system = fs};
     added->mount = on_root ? "/" : added->path;
     return true;
 }

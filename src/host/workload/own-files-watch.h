@@ -13,7 +13,7 @@
 struct watched_directory {
     char *path;        /* without symbolic links */
     const char *mount; /* a directory on the file system: `path`, or "/" */
-    fsid_t file_system;
+    struct statfs file_system;
 };
 
 struct own_files_watch {

@@ -58,6 +58,7 @@ struct capture_request {
     struct group_member member;
     unsigned join_seconds; /* limit for all members to start; 0: default */
     bool leave_running;
+    bool needs_own_files; /* "own-files-unknown" is an error instead of a warning */
     enum tcp_policy tcp;
     /* limit for locking CUDA and for the time that the source is frozen; 0: default */
     unsigned timeout_seconds;

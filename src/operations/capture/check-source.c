@@ -109,6 +109,8 @@ int capture_check_source(struct capture *capture, struct error *error)
     if (r == 0)
         r = preflight_report_error(&report, error);
     if (r == 0)
+        r = capture_check_own_files(capture, error);
+    if (r == 0)
         r = capture_models_open(capture, error);
     if (r == 0)
         report_warnings(capture->request, &report);

@@ -234,6 +234,20 @@ void capture_find_created_files(struct capture *capture)
     warn_of_own_files(&capture->created);
 }
 
+int capture_check_own_files(const struct capture *capture, struct error *error)
+{
+    json_t *warnings = capture->request->needs_own_files ? capture->created.warnings : NULL, *code;
+    const char *text;
+
+    json_object_foreach(warnings, text, code)
+    {
+        if (text_equal(json_string_value(code), "own-files-unknown"))
+            return error_set(error, "own-files-unknown", 0,
+                             "A restored program could lack its temporary files: %s", text);
+    }
+    return 0;
+}
+
 static void report_new_warnings(const struct capture *capture, const json_t *reported)
 {
     json_auto_t *codes = json_object();
@@ -263,8 +277,10 @@ int capture_save_created_files(struct capture *capture, int root, json_t *uses, 
     int r;
 
     find_created_files(capture, root, uses, true);
-    r = own_files_save(root, snapshot_writer_directory(capture->snapshot.writer), &files->own, &own,
-                       error);
+    r = capture_check_own_files(capture, error);
+    if (r == 0)
+        r = own_files_save(root, snapshot_writer_directory(capture->snapshot.writer), &files->own,
+                           &own, error);
     if (r < 0)
         return r;
     warn_of_own_files(files);

@@ -26,9 +26,13 @@ struct created_files {
 /* Fills `capture->created` for preflight. */
 void capture_find_created_files(struct capture *capture);
 
+/* Fails with "own-files-unknown" if that is among its warnings, and the request does not allow it.
+ */
+int capture_check_own_files(const struct capture *capture, struct error *error);
+
 /* Fills it again, and saves the own files. The tree is frozen. Reports the warnings that are new.
  * The mapped files are left to kept_files_save(). `uses` has the compiled kernels
- * (host/state/compiled-kernels.h). Errors: those of own_files_save(). */
+ * (host/state/compiled-kernels.h). Errors: "own-files-unknown", and those of own_files_save(). */
 int capture_save_created_files(struct capture *capture, int root, json_t *uses,
                                struct error *error);
 
