@@ -12,6 +12,7 @@ suite_programs += engine_servers
 suites += {
   'engines/auto': {'long': true},
   'engines/auto-caller': {'long': true, 'also': 'sanitized'},
+  'engines/auto-files': {'long': true},
   'engines/doctor-report': {},
   'engines/guides': {'long': true},
   'engines/health': {'long': true},

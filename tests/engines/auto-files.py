@@ -1,0 +1,251 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`snapshotctl run --auto` with the files of an ordinary installation, on one machine and on several."""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shutil
+import sys
+import tempfile
+import uuid
+
+import pytest
+from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved
+
+from harness import check, contains, equal, read, run
+
+pytestmark = pytest.mark.usefixtures("own_network")
+
+# Runs its first argument at the start, and answers with the value of the second.
+SERVER = """
+import ctypes, http.server, json, mmap, os, pathlib, signal, sys
+def read(name):
+    return pathlib.Path(name).read_text()
+def map_file(name, protection=mmap.PROT_READ):
+    with open(name, "rb") as file:
+        return mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, protection)
+class Routes(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        text = eval(sys.argv[3]) if self.command == "POST" else ""
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"choices": [{"text": text}]}).encode())
+    do_GET = do_POST
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+exec(sys.argv[2])
+http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Routes).serve_forever()
+"""
+
+
+def server(machine, start, answer, *arguments):
+    """The command and the options for expect_saved() and its siblings."""
+    profile = machine.folder / "profile"
+    profile.write_text(json.dumps({"port": PORT, "ready": [{"http": {"path": "/health"}}]}))
+    return [sys.executable, "-IS", "-c", SERVER, PORT, start, answer, *arguments], "--profile", profile
+
+
+@contextlib.contextmanager
+def mounted(*arguments):
+    run("mount", *arguments)
+    try:
+        yield
+    finally:
+        run("umount", "--lazy", arguments[-1])
+
+
+@pytest.fixture(name="home")
+def home_folder():
+    """Outside the temporary directories."""
+    with tempfile.TemporaryDirectory(prefix="stasis-home.", dir="/var/cache") as folder:
+        yield pathlib.Path(folder).resolve()
+
+
+@pytest.fixture(name="shm")
+def shared_memory_of_machine():
+    with mounted("-t", "tmpfs", "shm", "/dev/shm"):
+        yield pathlib.Path("/dev/shm")
+
+
+def write(path, text):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+
+
+def test_a_copy_shares_the_clock_of_libuuid_with_its_machine(machine, home):
+    library = re.search(r"libuuid.so.1 .*=> (.*)", run("ldconfig", "-p").stdout)[1]
+    clock = home / "libuuid/clock.txt"
+    clock.parent.mkdir()
+    command = server(machine, f"made = ctypes.create_string_buffer(16); make = ctypes.CDLL('{library}')"
+                     ".uuid_generate_time; make(made)", "(make(made), made.raw.hex())[1]")
+    # libuuid would prefer a daemon of this machine.
+    mounts = f'mount --bind {home} /var/lib; [ ! -d /run/uuidd ] || mount -t tmpfs none /run/uuidd; exec "$@"'
+    more = {"before": ["unshare", "--mount", "sh", "-ec", mounts, "sh"]}
+
+    def restored_sequence():
+        start = Start(machine, *command, **more)
+        sequence = uuid.UUID(start.text()).clock_seq
+        contains(start.line(), "restored ")
+        check("Notes" not in start.line(), f"expected no note, seen: {start.line()}")
+        equal(start.stop(), 0)
+        contains(read(clock), f"clock: {sequence:04x} ")
+        return sequence
+
+    first = uuid.UUID(expect_saved(machine, *command, **more)).clock_seq
+    equal(restored_sequence(), first)
+    clock.write_text("clock: 0123 tv: 0000000000000001 00000000 adj: 00000000\n")
+    equal(restored_sequence(), 0x123, "the sequence that another program has written")
+
+    def on_new_machine():
+        shutil.rmtree(clock.parent)
+        return restored_sequence()
+
+    # One of 16383 random sequences is that of the source.
+    check(any(on_new_machine() != first for _ in range(3)), "expected another sequence than that of the source")
+
+
+KERNELS = {"flashinfer": ".cache/flashinfer/0.6/90a/cached_ops/sampling/sampling.so",
+           "triton": ".triton/cache/KEY/cuda_utils.so", "inductor": "torchinductor_root/ab/key.so",
+           "sglang": ".cache/sglang/jit/key/kernel.so", "variable": "named/KEY/cuda_utils.so"}
+
+
+@pytest.mark.parametrize("cache", KERNELS)
+@pytest.mark.long(but=["flashinfer"])
+def test_kernels_of_an_earlier_start_come_along(machine, home, cache):
+    root = machine.folder if cache == "inductor" else home
+    kernel, installed = root / KERNELS[cache], home / ".cache/sglang/site-packages/library.so"
+    write(kernel, "a" * (2 << 20))
+    write(installed, "1" * 100000)
+    command = (*server(machine, f"code = [map_file(name, 5) for name in ('{kernel}', '{installed}')]",
+                       "''.join(chr(one[-1]) for one in code)"), "--env", f"TRITON_CACHE_DIR={home}/named")
+    equal(expect_saved(machine, *command), "a1")
+
+    shutil.rmtree(kernel.parent.parent)
+    equal(expect_restored(machine, *command), "a1", "without the kernel")
+    for build in "b" * (2 << 20), "c" * 5000:
+        write(kernel, build)
+        equal(expect_restored(machine, *command), "a1", "beside another build")
+        check(read(kernel) == build, "expected the machine's build to stay")
+    alias, = set(kernel.parent.iterdir()) - {kernel}
+
+    write(installed, "2" * 100000)
+    contains(machine.call("restore", machine.must("list")["snapshots"][0]["id"]).stdout, "file-changed", str(installed))
+    write(installed, "1" * 100000)
+    write(alias, "d" * (2 << 20))
+    equal(expect_saved(machine, *command, why=f"{alias} has other contents"), "c1")
+
+
+@pytest.mark.long
+def test_another_build_in_a_read_only_cache_is_a_change(machine, home):
+    kernel = home / KERNELS["triton"]
+    write(kernel, "a" * 100000)
+    command = server(machine, f"code = map_file('{kernel}', 5)", "chr(code[0])")
+    expect_saved(machine, *command)
+    write(kernel, "b" * 100000)
+    with mounted("--bind", "-o", "ro", home, home):
+        equal(expect_saved(machine, *command, why="[file-changed]"), "b")
+
+
+@pytest.mark.parametrize("mode", ["a", "w"], ids=["appended", "written"])
+@pytest.mark.long(but=["appended"])
+def test_a_large_log_starts_empty_on_another_machine(machine, home, mode):
+    log = home / "xet/logs/xet_20260101T000000000+0000_7.log"
+    log.parent.mkdir(parents=True)
+    command = server(machine, f"log = open('{log}', '{mode}', 1); print('x' * (2 << 20), file=log)",
+                     "print('asked', file=log)")
+    expect_saved(machine, *command)
+    expect_restored(machine, *command)
+    equal(read(log).split(), ["x" * (2 << 20), "asked", "asked"])
+    shutil.rmtree(home / "xet")
+    if mode == "w":
+        contains(machine.call("restore", machine.must("list")["snapshots"][0]["id"]).stdout, "file-missing")
+    expect_restored(machine, *command)
+    equal(read(log), "asked\n")
+
+
+@pytest.mark.parametrize("name, start", [
+    ("model/weights", "weights = read('/dev/shm/model/' + 'weights')"),
+    ("model.gguf", "weights = map_file('/dev/shm/model.' + 'gguf')"),
+    ("weights", "weights = read('/dev/shm/weights')"),
+    ("model/weights", "weights = read('weights')"),
+    ("model/weights", "weights = read('/dev/shm/current/weights')"),
+], ids=["folder", "mapped", "named", "working directory", "link"])
+@pytest.mark.long(but=["folder", "mapped"])
+def test_a_model_in_the_shared_memory_of_the_machine(machine, shm, name, start):
+    write(shm / name, "old")
+    write(shm / "psm_1", "of the machine")
+    (shm / "current").symlink_to("model")
+    command = server(machine, f"{start}; own = open('/dev/shm/psm_' + '1', 'x+'); own.write('own'); own.flush()",
+                     "[str(weights[:3]), read(own.name), os.path.isdir('/dev/shm/later')]")
+    more = {"cwd": shm / "model"} if "/dev/shm" not in start else {}
+    text, own, _ = expect_saved(machine, *command, **more)
+    contains(text, "old")
+    equal(own, "own")
+    (shm / "later").mkdir()
+    equal(expect_restored(machine, *command, **more), [text, "own", True])
+    write(shm / name, "new")
+    contains(expect_saved(machine, *command, why="[file-changed]", **more)[0], "new")
+    (shm / "later").rmdir()
+    equal(expect_restored(machine, *command, **more)[1:], ["own", False])
+    equal((read(shm / name), read(shm / "psm_1")), ("new", "of the machine"))
+    equal(set(os.listdir(shm)), {name.split("/")[0], "psm_1", "current"})
+
+
+@pytest.mark.long
+def test_temporary_files_in_a_folder_of_the_shared_memory(machine, shm):
+    for name in "tmp", "unrelated":
+        (shm / name).mkdir()
+    go = machine.folder / "go"
+    command = (*server(machine, "pathlib.Path('/dev/shm/tmp/own').write_text('own')\n"
+                       f"while not os.path.exists('{go}'): os.sched_yield()", "read('/dev/shm/tmp/own')"),
+               "--env", "TMPDIR=/dev/shm/tmp")
+    source = Start(machine, *command)
+    source.wait_for((shm / "tmp/own").exists, "its file")
+    (shm / "unrelated").rmdir()
+    go.touch()
+    contains(source.line(), ", and saved ")
+    equal(source.stop(), 0)
+    shutil.rmtree(shm / "tmp")
+    equal(expect_restored(machine, *command), "own")
+
+
+def test_headers_of_the_system_do_not_count(machine):
+    headers = machine.folder / "include/linux/errno.h", machine.folder / "own.h"
+    for header in headers:
+        write(header, "first")
+    # A file that an argument names would count.
+    command = server(machine, "read('/usr/' + 'include/linux/errno.h'); read('own' + '.h')", "''")
+    with mounted("--bind", machine.folder / "include", "/usr/include"):
+        expect_saved(machine, *command)
+        write(headers[0], "second")
+        expect_restored(machine, *command)
+        write(headers[1], "second")
+        expect_saved(machine, *command, why="own.h has changed")
+
+
+def writer_of_temporary_file(machine, folder):
+    return (*server(machine, f"pathlib.Path('{folder}/own').write_text('own')", f"read('{folder}/own')"),
+            "--env", f"TMPDIR={folder}")
+
+
+def test_nothing_is_saved_if_temporary_files_are_unknown(machine, home):
+    with mounted("-t", "ramfs", "none", home):
+        contains(expect_unsaved(machine, *writer_of_temporary_file(machine, home), why="[own-files-unknown]"),
+                 "Not saved: ", f"{home} can't be watched")
+    equal(machine.must("list")["snapshots"], [])
+
+
+def test_temporary_files_on_a_subvolume_of_btrfs(machine, home):
+    if not shutil.which("mkfs.btrfs") or not os.path.exists("/dev/loop-control"):
+        pytest.skip("needs btrfs-progs and loop devices")
+    image = machine.folder / "image"
+    run("truncate", "--size=16M", image)
+    run("mkfs.btrfs", "--mixed", image)
+    with mounted("-o", "loop", image, home):
+        run("btrfs", "subvolume", "create", home / "root")
+    with mounted("-o", "loop,subvol=root", image, home):
+        command = writer_of_temporary_file(machine, home)
+        expect_saved(machine, *command)
+        (home / "own").unlink()
+        equal(expect_restored(machine, *command), "own")
