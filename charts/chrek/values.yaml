@@ -199,7 +199,7 @@ runtime:
   # Its socket, by default `/run/containerd/containerd.sock` or `/var/run/crio/crio.sock`.
   socketPath: ""
   # The folder in which it keeps images, for the agent to mount read-only. If this is empty, the
-  # agent reaches that folder through the node's first process.
+  # agent reaches that folder through the runtime's own processes.
   storageDir: ""
 
 gpu:

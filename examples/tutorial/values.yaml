@@ -9,5 +9,3 @@ storage:
     uri: s3://192.168.77.1:9000/snapshots/cluster  # at AWS: s3://BUCKET/PREFIX
     credentialsSecretRef: bucket
   plainHttp: true  # only for the S3 server of the tutorial
-runtime:
-  storageDir: /var/lib/containerd  # only for the nodes of `make cluster`

@@ -29,7 +29,6 @@ class Reader:
         self.cluster, self.server, self.folder = cluster, server, folder
         values = folder / "test-cluster.json"
         values.write_text(json.dumps({
-            "runtime": {"storageDir": "/var/lib/containerd"},
             "storage": {"env": [{"name": key, "value": value} for key, value in store_bench.NO_CLOUD.items()]}}))
         self.names = {
             "$AWS_ACCESS_KEY_ID": stores.ACCESS_KEY, "$AWS_SECRET_ACCESS_KEY": stores.SECRET_KEY,

@@ -79,7 +79,7 @@ def installed(cluster, name, url, variables):
     cluster.apply(json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "authority"},
                               "data": {"ca.crt": stores.authority()[0].read_text()}}), AGENT_NAMESPACE)
     extra.write_text(json.dumps({
-        "daemonset": {"image": {"tag": "test"}}, "runtime": {"storageDir": "/var/lib/containerd"},
+        "daemonset": {"image": {"tag": "test"}},
         "storage": {"s3": {"tls": {"caBundleConfigMapRef": "authority"}},
                     "env": [{"name": key, "value": value}
                             for key, value in {**store_bench.NO_CLOUD, **variables}.items()]}}))

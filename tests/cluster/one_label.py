@@ -20,6 +20,7 @@ import label_removal  # noqa: E402
 import label_status  # noqa: E402
 import labelled  # noqa: E402
 import new_node  # noqa: E402
+import node_doctor  # noqa: E402
 import policy  # noqa: E402
 import product  # noqa: E402
 import real_vllm  # noqa: E402
@@ -440,10 +441,11 @@ def test_container_hooks(bench):
 # The upgrade needs a cluster without the chart. From test_keys on, tests change the chart's values, and from
 # test_policy on, the cluster has policies instead of the webhook.
 TESTS = [upgrade.test_upgrade, *real_vllm.TESTS, test_other_weights, test_canary, *label_engines.TESTS, test_examples,
-         agent_account.test_agent_account, test_webhook_shapes, new_node.test_new_node, test_at_once,
-         test_static_command, test_stateful_set, test_no_operator, test_no_agent, test_waits, test_killed_while_asleep,
-         *label_status.TESTS, test_driver, test_keys, test_model, label_removal.test_nothing_stays, test_removal,
-         test_shape, *store_outages.TESTS, *webhook.TESTS, test_policy, test_container_hooks]
+         agent_account.test_agent_account, node_doctor.test_doctor, test_webhook_shapes, new_node.test_new_node,
+         test_at_once, test_static_command, test_stateful_set, test_no_operator, test_no_agent, test_waits,
+         test_killed_while_asleep, *label_status.TESTS, test_driver, test_keys, test_model,
+         label_removal.test_nothing_stays, test_removal, test_shape, *store_outages.TESTS, *webhook.TESTS, test_policy,
+         test_container_hooks]
 
 
 def run_with_azure(cluster, report):

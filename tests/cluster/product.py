@@ -129,8 +129,7 @@ def install(cluster, chart="chrek", namespace=NAMESPACE, wait=True, gpus=False, 
     tried under it. gpus: with its own node selector and runtime class."""
     anywhere = {} if gpus else {"daemonset.nodeSelector": "null", "daemonset.runtimeClassName": ""}
     values = {"storage.pvc.size": "100Gi", "storage.pvc.storageClass": "shared", **anywhere,
-              "daemonset.image.tag": "test", "runtime.storageDir": "/var/lib/containerd",
-              "rbac.limitAgent": "true", **values}
+              "daemonset.image.tag": "test", "rbac.limitAgent": "true", **values}
     words = [word for key, value in values.items() for word in ("--set", f"{key}={value}")]
     cluster.helm("upgrade", "--install", chart, SOURCE / "deploy/helm/charts" / chart, "--namespace",
                  namespace, "--create-namespace", *words)

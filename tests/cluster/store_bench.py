@@ -87,7 +87,7 @@ class Bench:
         values.write_text(json.dumps({
             "storage": {"type": self.kind, "env": [{"name": key, "value": value} for key, value in variables.items()],
                         self.kind: {"uri": self.url, "credentialsSecretRef": self.name(SECRET), **tls}, **storage},
-            "daemonset": {"image": {"tag": "test"}}, "runtime": {"storageDir": "/var/lib/containerd"},
+            "daemonset": {"image": {"tag": "test"}},
             "rbac": {"namespaceRestricted": False}, "config": {"restore": {"storeTimeoutSeconds": STALL_SECONDS}},
             **(features or FEATURES)}))
         self.cluster.helm("upgrade", "--install", "snapshot", chart, "--namespace", HOME, "--values", values)

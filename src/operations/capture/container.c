@@ -21,55 +21,12 @@
 #include "base/proc/ending.h"
 #include "host/container/query-inside.h"
 #include "host/container/restored.h"
+#include "host/container/upper.h"
 #include "host/criu/images/images.h"
 #include "host/files/large-files.h"
 #include "host/state/remap.h"
 
 enum { PROBE_TIMEOUT_MSEC = 3000, SIZE_TIMEOUT_USEC = 200000 };
-
-/* The process that has started the container has the mounts of the runtime. */
-static void resolve_upper(struct capture_container *container, pid_t first)
-{
-    CLEANUP(mount_table_done) struct mount_table table = MOUNT_TABLE_INIT;
-    pid_t starter = 0;
-
-    if (*container->overlay.upper != '/' && container_find_starter(first, &starter, NULL) == 0 &&
-        mount_table_read(starter > 0 ? starter : getpid(), &table, NULL) == 0)
-        overlay_resolve_upper(&container->overlay, &table);
-}
-
-/* Opens the upper layer of the container's overlay, which has its changed files. An error is
- * reported before anything is frozen. */
-static int find_upper(const struct capture_request *request, struct capture_container *container,
-                      pid_t first, struct error *error)
-{
-    static const char *const prefixes[] = {"/", "/proc/1/root"};
-    CLEANUP(error_done) struct error failure = ERROR_INIT;
-    int r;
-
-    /* A read-only root has no changed files. */
-    if (request->skip_rootfs || container_root_is_read_only(&container->view))
-        return 0;
-    r = overlay_find(&container->view.mounts, &container->overlay, error);
-    if (r < 0)
-        return r;
-    resolve_upper(container, first);
-    /* The path of the upper layer is valid in the mount namespace of the container runtime: ours,
-     * or that of the machine's first process. */
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
-        CLEANUP(close_fd) int prefix = open(prefixes[i], O_PATH | O_DIRECTORY | O_CLOEXEC);
-
-        if (prefix < 0)
-            continue;
-        error_done(&failure);
-        r = overlay_open_upper(&container->overlay, prefix, container->view.root, &container->upper,
-                               &failure);
-        if (r == 0)
-            return 0;
-    }
-    error_move(error, &failure);
-    return r;
-}
 
 /* A snapshot lists mounts in JSON, which can only hold valid UTF-8. */
 static int check_mount_names(const struct container_view *view, struct error *error)
@@ -148,7 +105,10 @@ int capture_container_find(const struct capture_request *request, struct capture
     if (r < 0)
         return r;
     container_setup_read(first, &source->container->setup);
-    (void)find_upper(request, source->container, first, &source->container->no_upper);
+    /* A read-only root has no changed files. An error is reported before anything is frozen. */
+    if (!request->skip_rootfs && !container_root_is_read_only(&source->container->view))
+        (void)container_open_upper(&source->container->view, first, &source->container->overlay,
+                                   &source->container->upper, &source->container->no_upper);
     return 0;
 }
 

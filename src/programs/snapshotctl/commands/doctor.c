@@ -14,6 +14,7 @@
 #include "operations/doctor/machine.h"
 #include "operations/doctor/object-store.h"
 #include "programs/snapshotctl/bug-report.h"
+#include "programs/snapshotctl/cluster/doctor-node.h"
 #include "programs/snapshotctl/output.h"
 #include "programs/snapshotctl/report.h"
 
@@ -123,6 +124,7 @@ int doctor_examine_machine(const struct invocation *invocation, struct error *er
         return r;
     request.root = store_staging_directory(store);
     machine_examine(&request, &findings, &speed);
+    examine_node(&findings);
     if (!store_directory(store))
         r = try_object_store(invocation, store, &findings, &store_speed, error);
     if (r < 0)
