@@ -2,6 +2,7 @@
 #include "host/workload/gate-table.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nf_tables_compat.h>
@@ -133,27 +134,35 @@ static void add_reject_rule(struct netfilter_request *request, const char *table
     netfilter_end_nested(request, begun);
 }
 
-/* This is the target of iptables, because some kernels lack the expression "queue". */
-static void add_queue_rule(struct netfilter_request *request, const char *table, uint16_t port,
-                           uint16_t queue)
+static void add_queue_statement(struct netfilter_request *request, uint16_t queue)
+{
+    const struct expression expression = begin_expression(request, "queue");
+
+    netfilter_add_data(request, NFTA_QUEUE_NUM, &(uint16_t){htons(queue)}, sizeof queue);
+    netfilter_add_data(request, NFTA_QUEUE_FLAGS, &(uint16_t){htons(NFT_QUEUE_FLAG_BYPASS)},
+                       sizeof(uint16_t));
+    end_expression(request, expression);
+}
+
+/* The target of iptables. If it is a module, the kernel does not load it for the family "inet". */
+static void add_queue_target(struct netfilter_request *request, uint16_t queue)
 {
     const struct xt_NFQ_info_v3 target = {
         .queuenum = queue, .queues_total = 1, .flags = NFQ_FLAG_BYPASS};
-    const size_t begun = begin_port_rule(request, table, port);
     const struct expression expression = begin_expression(request, "target");
 
     netfilter_add_text(request, NFTA_TARGET_NAME, "NFQUEUE");
     netfilter_add_number(request, NFTA_TARGET_REV, NFQUEUE_REVISION);
     netfilter_add_data(request, NFTA_TARGET_INFO, &target, sizeof target);
     end_expression(request, expression);
-    netfilter_end_nested(request, begun);
 }
 
-int gate_table_create(int socket, uint16_t port, uint16_t queue)
+static int send_gate_table(int socket, uint16_t port, uint16_t queue,
+                           void (*add_queue)(struct netfilter_request *, uint16_t))
 {
     CLEANUP(free_ptr) char *table = text_format("stasis-gate-%u", queue);
     struct netfilter_request request = {0};
-    size_t hook;
+    size_t hook, rule;
 
     netfilter_add_batch_mark(&request, NFNL_MSG_BATCH_BEGIN);
     add_table_message(&request, NFT_MSG_NEWTABLE, NLM_F_EXCL);
@@ -168,7 +177,18 @@ int gate_table_create(int socket, uint16_t port, uint16_t queue)
     netfilter_add_number(&request, NFTA_HOOK_PRIORITY, 0);
     netfilter_end_nested(&request, hook);
     add_reject_rule(&request, table, port);
-    add_queue_rule(&request, table, port, queue);
+    rule = begin_port_rule(&request, table, port);
+    add_queue(&request, queue);
+    netfilter_end_nested(&request, rule);
     netfilter_add_batch_mark(&request, NFNL_MSG_BATCH_END);
     return netfilter_call(socket, &request);
+}
+
+int gate_table_create(int socket, uint16_t port, uint16_t queue)
+{
+    /* The kernel loads the modules of nftables' own expressions by itself. */
+    int r = send_gate_table(socket, port, queue, add_queue_statement);
+
+    /* A kernel without CONFIG_NFT_QUEUE has undone the whole request. */
+    return r == -ENOENT ? send_gate_table(socket, port, queue, add_queue_target) : r;
 }
