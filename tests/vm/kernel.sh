@@ -1,5 +1,5 @@
+#!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# shellcheck shell=bash
 #
 # What make-disk and make-server do with a kernel of Debian. The system is in the folder $root, and
 # $work is for temporary files.

@@ -4,12 +4,12 @@ firewall that drops what it does not know (make-server). Its disk is as new at f
 reboots. It sees the files of this machine below /mnt/host, and can't change them."""
 import os
 import pathlib
-import platform
 import shlex
 import shutil
 import subprocess
 
-from harness import SOURCE, Failure, Skip, check, read, run, wait_until
+from harness import Failure, Skip, check, read, run, wait_until
+from harness.stores import runtime
 
 HOST = "/mnt/host"
 BOOT_TIMEOUT = 900
@@ -19,18 +19,10 @@ KERNEL_ARGUMENTS = ("console=ttyS0 loglevel=4 mitigations=off nowatchdog cryptom
 
 
 def find_disk(kernel):
-    """The folder that make-server has made. kernel: such as "6.12", or None for the one of this Debian."""
-    if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
-        raise Skip("the server needs root and /dev/net/tun")
-    if platform.machine() != "x86_64" or "ID=debian\n" not in read("/etc/os-release"):
-        raise Skip("the server is made of Debian's packages for x86-64")
-    run(SOURCE / "tools/install-dependencies", "vm", timeout=1800)
-    package = "linux-image-amd64"
-    if kernel and f"linux-image-{kernel}." not in run("apt-cache", "depends", package).stdout:
-        package = f"linux-image-{kernel}-amd64"
-        if run("apt-cache", "show", package, check=False).returncode != 0:
-            raise Skip(f"this release of Debian has no Linux {kernel}")
-    return pathlib.Path(run(SOURCE / "tests/vm/make-server", package, timeout=3600).stdout.strip())
+    """The folder that make-server has made. kernel: "6.12", or None for the one of this Debian."""
+    if not os.path.exists("/dev/net/tun"):
+        raise Skip("the server's network needs /dev/net/tun")
+    return runtime(f"server-{kernel}" if kernel else "server")
 
 
 class Server:
@@ -63,18 +55,29 @@ class Server:
         run(*self.enter, "ip", "link", "set", self.device, "up", *(["master", self.bridge] if self.bridge else []))
         if not self.bridge:
             run(*self.enter, "ip", "address", "add", f"{self.gateway}/24", "dev", self.device)
+        run("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", self.disk / "disk.img", self.folder / "disk")
+        self.boot()
+
+    def boot(self):
+        """qemu ends at a reboot, because it can't start a kernel of this form twice."""
         with open(self.folder / "qemu.log", "wb") as log:
             self.qemu = subprocess.Popen(
                 [*self.enter, "qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "1", "-m", self.memory,
-                 "-nodefaults", "-display", "none", "-serial", f"file:{self.console}", "-device", "virtio-rng-pci",
+                 "-nodefaults", "-no-reboot", "-display", "none", "-device", "virtio-rng-pci",
+                 "-chardev", f"file,id=console,append=on,path={self.console}", "-serial", "chardev:console",
                  "-nic", f"tap,ifname={self.device},script=no,downscript=no,model=virtio-net-pci",
-                 "-drive", f"file={self.disk}/disk.img,format=raw,if=virtio,snapshot=on",
+                 "-drive", f"file={self.folder}/disk,format=qcow2,if=virtio,cache=unsafe",
                  "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap",
                  "-kernel", self.disk / "vmlinux", "-initrd", self.disk / "initrd.img",
                  "-append", f"{KERNEL_ARGUMENTS} systemd.hostname={self.hostname} address={self.address}/24 "
                             f"gateway={self.gateway}"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env={**os.environ, "TMPDIR": str(self.folder)})
-        self.wait_for_boot()
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+        def answers():
+            check(self.qemu.poll() is None, f"qemu has ended: {read(self.folder / 'qemu.log')}")
+            return run(*self.ssh("-oConnectTimeout=60", "true"), check=False, timeout=BOOT_TIMEOUT).returncode == 0
+
+        wait_until(answers, f"a boot of the server (see {self.console})", BOOT_TIMEOUT, poll=1)
 
     def stop(self):
         """As when its power is cut."""
@@ -122,19 +125,8 @@ class Server:
         self.write(f"/etc/nftables.d/{port}", f"add element inet firewall open_ports {{ {port} }}\n")
         self.run(f"nft -f /etc/nftables.d/{port}")
 
-    def wait_for_boot(self, earlier=None):
-        def has_booted():
-            check(self.qemu.poll() is None, f"qemu has ended: {read(self.folder / 'qemu.log')}")
-            done = run(*self.ssh("-oConnectTimeout=60", "cat /proc/sys/kernel/random/boot_id"), check=False,
-                       timeout=BOOT_TIMEOUT)
-            if done.stdout == earlier:
-                self.disconnect()
-            return done.returncode == 0 and done.stdout != earlier
-
-        wait_until(has_booted, f"a boot of the server (see {self.console})", BOOT_TIMEOUT, poll=1)
-
     def reboot(self):
-        boot = self.run("cat /proc/sys/kernel/random/boot_id").stdout
         self.run("systemctl --no-block reboot", check=False)
         self.disconnect()
-        self.wait_for_boot(boot)
+        self.qemu.wait(BOOT_TIMEOUT)
+        self.boot()
