@@ -327,25 +327,44 @@ static void watch_tmpdir(struct own_files_watch *watch, const char *tmpdir)
         watch->tmpdir = STEAL_PTR(path);
 }
 
-void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir)
+static void watch_temporary_directories(struct own_files_watch *watch, const char *tmpdir)
 {
     static const char *const directories[] = {"/tmp", "/var/tmp", "/run", "/run/lock"};
+
+    watch->events = fanotify_init(
+        FAN_CLASS_NOTIF | FAN_REPORT_DFID_NAME | FAN_CLOEXEC | FAN_NONBLOCK, O_RDONLY);
+    watch->unwatched = json_array();
+    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++)
+        watch_directory(watch, directories[i]);
+    watch_tmpdir(watch, tmpdir);
+}
+
+json_t *own_files_find_unwatched(const char *tmpdir)
+{
+    struct own_files_watch watch = OWN_FILES_WATCH_INIT;
+
+    watch_temporary_directories(&watch, tmpdir);
+    close_fd(&watch.events);
+    for (size_t i = 0; i < watch.directory_count; i++)
+        free(watch.directories[i].path);
+    free(watch.directories);
+    free(watch.tmpdir);
+    return watch.unwatched;
+}
+
+void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir)
+{
     struct timespec now;
 
     /* Files get their times from this clock. */
     (void)clock_gettime(CLOCK_REALTIME_COARSE, &now);
     *watch = (struct own_files_watch){
-        .events = fanotify_init(FAN_CLASS_NOTIF | FAN_REPORT_DFID_NAME | FAN_CLOEXEC | FAN_NONBLOCK,
-                                O_RDONLY),
         .listener = ipc_document_listen(SUPERVISOR_DIRECTORY, OWN_FILES_SOCKET),
-        .unwatched = json_array(),
         .paths = json_object(),
         .names = json_object(),
         .since = (int64_t)now.tv_sec * 1000000000 + now.tv_nsec,
     };
-    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++)
-        watch_directory(watch, directories[i]);
-    watch_tmpdir(watch, tmpdir);
+    watch_temporary_directories(watch, tmpdir);
     if (json_array_size(paths) > 0)
         watch_private_mounts(watch);
     for (size_t i = 0; i < json_array_size(paths); i++) {

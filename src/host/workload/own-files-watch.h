@@ -37,6 +37,9 @@ struct own_files_watch {
  * supervisor_plan. The watch lasts as long as this process. */
 void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir);
 
+/* Returns the temporary directories that a watch could not follow, as a new array of names. */
+json_t *own_files_find_unwatched(const char *tmpdir);
+
 /* Handles all events that have occurred until now. */
 void own_files_watch_update(struct own_files_watch *watch);
 

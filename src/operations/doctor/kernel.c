@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/kcmp.h>
-#include <linux/netlink.h>
 #include <linux/sched.h>
 #include <sched.h>
 #include <signal.h>
@@ -12,7 +11,6 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/ptrace.h>
-#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/utsname.h>
@@ -23,6 +21,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 #include "base/proc/pagemap-scan.h"
+#include "base/proc/sockets.h"
 #include "operations/doctor/machine.h"
 #include "operations/doctor/small-file.h"
 #include "operations/doctor/trial.h"
@@ -192,11 +191,12 @@ static int try_map_files(void *context)
 
 static int try_socket_diagnosis(void *context)
 {
-    CLEANUP(close_fd)
-    int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+    CLEANUP(socket_table_done) struct socket_table table = SOCKET_TABLE_INIT;
+    int r = socket_table_read(getpid(), &table, NULL);
 
     (void)context;
-    return fd < 0 ? -errno : 0;
+    /* Each kind of socket has a module. If one is missing, the table comes from /proc. */
+    return r < 0 || table.peers_known ? r : -EPROTONOSUPPORT;
 }
 
 struct feature {

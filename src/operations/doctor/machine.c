@@ -38,6 +38,8 @@ void machine_examine(const struct machine_request *request, struct findings *fin
     if (privileged) {
         examine_installation(findings);
         examine_rights(findings);
+        examine_port_gate(findings);
+        examine_file_events(findings);
         examine_criu(findings);
     }
     examine_memory(findings);

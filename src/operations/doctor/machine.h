@@ -29,6 +29,8 @@ void machine_examine(const struct machine_request *request, struct findings *fin
 /* The single checks. `privileged`: the caller is root. */
 void examine_kernel(struct findings *findings, bool privileged);
 void examine_rights(struct findings *findings);
+void examine_port_gate(struct findings *findings);
+void examine_file_events(struct findings *findings);
 void examine_criu(struct findings *findings);
 void examine_memory(struct findings *findings);
 void examine_storage(const char *root, struct findings *findings);

@@ -50,6 +50,7 @@ static const struct capability capabilities[] = {
     {CAP_SYS_CHROOT, "CAP_SYS_CHROOT", FINDING_WARNING, "is needed to restore mount namespaces"},
     {CAP_MKNOD, "CAP_MKNOD", FINDING_NOTE, "is needed to restore device files"},
     {CAP_IPC_LOCK, "CAP_IPC_LOCK", FINDING_NOTE, "is needed to restore locked memory"},
+    {CAP_SYS_TIME, "CAP_SYS_TIME", FINDING_WARNING, "is needed to continue the monotonic clock"},
     {CAP_SYS_RESOURCE, "CAP_SYS_RESOURCE", FINDING_NOTE,
      "is needed to restore resource limits above those of this process"},
     {CAP_SYS_NICE, "CAP_SYS_NICE", FINDING_NOTE,
@@ -88,7 +89,7 @@ static void examine_restrictions(struct findings *findings)
 {
     if (small_file_number("/proc/self/status", "Seccomp") > 0)
         findings_add(findings, "seccomp", FINDING_WARNING,
-                     "A seccomp filter applies to this process, probably that of a container");
+                     "A seccomp filter of a container or a systemd unit applies to this process");
     else
         findings_add(findings, "seccomp", FINDING_OK, "No seccomp filter applies");
     if (small_file_number("/proc/self/status", "NoNewPrivs") > 0)
