@@ -12,7 +12,7 @@ import sys
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, serve_once, vllm
 
-from harness import alive, check, children, contains, equal, namespaces, program, read, run, tree, wait_until
+from harness import SOURCE, alive, check, children, contains, equal, namespaces, program, read, run, tree, wait_until
 from harness.processes import kill_at_once
 
 pytestmark = pytest.mark.usefixtures("own_network")
@@ -246,8 +246,20 @@ def test_a_port_that_cannot_be_closed_is_not_saved(machine):
     start = Start(machine, vllm(port=0))
     contains(start.line(), "names the port of its clients [source-no-gate]")
     equal(start.stop(), 0)
-    expect_unsaved(machine, vllm(), why="with nftables and NFQUEUE",
-                   before=["setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin"])
+
+
+@pytest.mark.parametrize("capability", ["net_admin", "sys_ptrace", "sys_time"])
+def test_a_missing_capability_is_named(machine, capability):
+    expect_unsaved(machine, vllm(), why=f"{capability.upper()} [capability-missing]",
+                   before=["setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}"])
+
+
+@pytest.mark.parametrize("options", [[], ["--detach"]], ids=["attached", "detached"])
+def test_a_seccomp_filter_is_named(machine, options):
+    run("cc", "-o", machine.folder / "filtered", SOURCE / "tests/gpu/without-io-uring.c")
+    start = Start(machine, vllm(), *options, before=[machine.folder / "filtered"])
+    contains(start.line(), "A seccomp filter applies to snapshotctl [seccomp]")
+    equal(wait_until(lambda: request("/health"), "an answer")[0], 200)
 
 
 def test_a_container_without_privileges_is_named(machine):

@@ -1,8 +1,8 @@
 # The first process of containers whose images have nothing of ours: static, no sanitizer.
 entrypoint_sources = files('adopted.c', 'cold-start.c', 'control.c', 'debug.c', 'decision.c',
   'gate.c', 'http-probe.c', 'own-probe.c',
-  'gpu-library.c', 'launch-job.c', 'self-restore.c', 'json-scan.c', 'privileges.c', 'settings.c',
-  'shell-line.c', 'stale.c', 'without-io-uring.c', '../../base/proc/io-uring.c',
+  'gpu-library.c', 'launch-job.c', 'self-restore.c', 'json-scan.c', 'settings.c',
+  'shell-line.c', 'stale.c', 'without-io-uring.c', '../../base/proc/io-uring.c', '../../base/proc/privileges.c',
   '../../base/basic/child.c', '../../base/basic/clock.c', '../../base/basic/file.c',
   '../../base/basic/log.c', '../../base/basic/text.c')
 restore_entrypoint = executable('restore-entrypoint', 'main.c', entrypoint_sources,

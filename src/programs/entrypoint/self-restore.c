@@ -17,9 +17,9 @@
 #include "base/basic/file.h"
 #include "base/basic/log.h"
 #include "base/basic/text.h"
+#include "base/proc/privileges.h"
 #include "programs/entrypoint/adopted.h"
 #include "programs/entrypoint/json-scan.h"
-#include "programs/entrypoint/privileges.h"
 
 enum {
     ARGUMENTS_MAXIMUM = 32,

@@ -4,9 +4,11 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
+#include "base/proc/cgroups.h"
 #include "programs/snapshotctl/program-output.h"
 
 /* Restart= in systemd.service(5): these don't apply to a process that SIGKILL has ended. */
@@ -39,4 +41,23 @@ char *service_restarting(pid_t pid)
         id = main = policy = NULL;
     }
     return NULL;
+}
+
+char *service_of_self(void)
+{
+    CLEANUP(free_ptr) char *groups = NULL;
+
+    if (cgroups_read(getpid(), &groups) < 0)
+        return NULL;
+    /* A service has a control group of its name. The system's manager does not know a user's. */
+    for (char *rest = groups, *line; (line = strsep(&rest, "\n"));) {
+        if (text_ends_with(line, ".service") && !strstr(line, "/user@") && strchr(line, '/'))
+            return text_copy(strrchr(line, '/') + 1);
+    }
+    return NULL;
+}
+
+char *service_show(const char *name)
+{
+    return program_output((const char *const[]){"systemctl", "show", "--", name, NULL}, NULL);
 }

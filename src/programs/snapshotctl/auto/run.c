@@ -2,10 +2,8 @@
 #include "programs/snapshotctl/auto/run.h"
 
 #include <errno.h>
-#include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/basic/child.h"
@@ -14,6 +12,7 @@
 #include "host/engine/client-port.h"
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/auto/outcome.h"
+#include "programs/snapshotctl/auto/rights.h"
 #include "programs/snapshotctl/auto/work.h"
 #include "programs/snapshotctl/launch.h"
 
@@ -50,10 +49,19 @@ static uint64_t attempt_number(const struct attempt *attempt, const char *name)
     return (uint64_t)json_integer_value(json_object_get(attempt->values, name));
 }
 
+static char *format_outcome(struct auto_start *start)
+{
+    /* The line names the options once. */
+    if (rights_name_unit_options(&start->outcome.not_restored))
+        error_done(&start->outcome.not_saved);
+    else
+        (void)rights_name_unit_options(&start->outcome.not_saved);
+    return auto_outcome_format(&start->outcome, start->request->invocation->verbose);
+}
+
 static void print_outcome(struct auto_start *start)
 {
-    CLEANUP(free_ptr)
-    char *line = auto_outcome_format(&start->outcome, start->request->invocation->verbose);
+    CLEANUP(free_ptr) char *line = format_outcome(start);
 
     relay_print(&start->foreground.errors, line);
 }
@@ -364,22 +372,12 @@ static int run_as_plain_program(struct auto_start *start, struct error *reason, 
     else
         error_move(&outcome->not_saved, reason);
     outcome->seconds = clock_seconds_since(start->begun_usec);
-    line = auto_outcome_format(outcome, invocation->verbose);
+    line = format_outcome(start);
     (void)fprintf(stderr, "%s\n", line);
     /* Without what only a checkpoint needs. */
     request.environment = option_texts(invocation, "env", &count);
     request.preload_gpu_library = false;
     return workload_execute(&request, error);
-}
-
-static int check_rights(struct error *error)
-{
-    if (geteuid() != 0)
-        return error_set(error, "not-root", EPERM, "Snapshots need root");
-    if (prctl(PR_CAPBSET_READ, (unsigned long)CAP_SYS_ADMIN) == 0)
-        return error_set(error, "not-root", EPERM,
-                         "Snapshots need CAP_SYS_ADMIN, so a container has to be privileged");
-    return 0;
 }
 
 int auto_run(const struct auto_request *request, const struct error *obstacle, struct error *error)
@@ -399,7 +397,12 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
 
     if (obstacle->code)
         (void)error_set(&start.outcome.not_restored, obstacle->code, 0, "%s", obstacle->message);
-    r = check_rights(&failure);
+    r = rights_check_root(&failure);
+    /* A filter may kill a process that creates namespaces. But only a workload can be detached. */
+    if (r == 0 && attached)
+        r = rights_check_restrictions(&failure);
+    else if (r == 0)
+        (void)rights_check_restrictions(&start.outcome.not_restored);
     if (r == 0)
         r = run_as_workload(&start, attached, &failure);
     if (r < 0 && attached && !start.foreground.ending && !error_is_one_of(&failure, of_command))

@@ -15,11 +15,11 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/privileges.h"
 #include "programs/entrypoint/adopted.h"
 #include "programs/entrypoint/control.h"
 #include "programs/entrypoint/decision.h"
 #include "programs/entrypoint/json-scan.h"
-#include "programs/entrypoint/privileges.h"
 #include "programs/entrypoint/shell-line.h"
 
 static char base[] = "/tmp/entrypoint-test-XXXXXX";

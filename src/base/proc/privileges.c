@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "programs/entrypoint/privileges.h"
+#include "base/proc/privileges.h"
 
 #include <linux/capability.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rights that a restore by the container itself needs (docs/reference/security.md). */
+/* The capabilities that checkpoints and restores need (docs/reference/security.md). */
 #pragma once
 
 /* Returns the names of the missing capabilities, separated by blanks; "" if none is missing.
