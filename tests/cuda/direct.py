@@ -73,10 +73,15 @@ def test_program_with_the_pids_of_the_machine(setup):
     saved_twice(source)
 
 
-@pytest.mark.parametrize(("options", "preloaded"), [([], "/run/stasis/libstasis-gpumem.so"), (["--host-pids"], "")])
-def test_default_on_a_machine_with_a_gpu(setup, options, preloaded):
-    with_gpu = ('mount -t tmpfs dev "$0" && cp -a /dev/null "$0" && mkdir "$0/shm" && touch "$0/nvidiactl" && '
-                'mount --move "$0" /dev && exec "$@"')
+@pytest.mark.parametrize(("sign", "options", "preloaded"), [
+    ("/dev/nvidiactl", [], "/run/stasis/libstasis-gpumem.so"),
+    ("/proc/driver/nvidia/version", [], "/run/stasis/libstasis-gpumem.so"),
+    ("/dev/nvidiactl", ["--host-pids"], ""),
+    ("/dev/other", [], ""),
+], ids=["in use", "after a boot", "host pids", "no driver"])
+def test_default_on_a_machine_with_a_gpu(setup, sign, options, preloaded):
+    with_gpu = ('mount -t tmpfs dev "$0" && cp -a /dev/null "$0" && mkdir "$0/shm" && mount --move "$0" /dev && '
+                f'mount -t tmpfs driver /proc/driver && mkdir /proc/driver/nvidia && touch {sign} && exec "$@"')
     (setup.folder / "dev").mkdir()
     done = run("unshare", "--mount", "sh", "-c", with_gpu, setup.folder / "dev", program("SNAPSHOTCTL"), "--root",
                setup.folder / "store", "run", *options, "--", "sh", "-c", 'echo "$LD_PRELOAD"')

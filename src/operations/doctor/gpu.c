@@ -7,7 +7,6 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
@@ -84,12 +83,6 @@ static int query_driver(struct driver_properties *ret_properties)
     ret_properties->description[sizeof ret_properties->description - 1] = 0;
     ret_properties->problem[sizeof ret_properties->problem - 1] = 0;
     return leaf_finish(&leaf) == 0 ? 0 : -EIO;
-}
-
-/* Whether this machine has an NVIDIA driver. */
-static bool has_hardware(void)
-{
-    return access("/dev/nvidiactl", F_OK) == 0 || access("/proc/driver/nvidia/version", F_OK) == 0;
 }
 
 static void examine_functions(const struct driver_properties *properties, struct findings *findings)
@@ -223,7 +216,7 @@ static void examine_devices(struct findings *findings)
 void examine_gpus(struct findings *findings)
 {
     /* STASIS_LIBCUDA may name a stand-in for the driver, which needs no device. */
-    if (!has_hardware() && !getenv("STASIS_LIBCUDA")) {
+    if (!cuda_machine_has_driver() && !getenv("STASIS_LIBCUDA")) {
         findings_add(findings, "gpu-none", FINDING_NOTE,
                      "No NVIDIA driver; only workloads without GPUs can run here");
         return;

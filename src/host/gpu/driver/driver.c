@@ -6,11 +6,14 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "host/gpu/driver/visible.h"
+
+#define MODULE_VERSION_FILE "/proc/driver/nvidia/version"
 
 /* The newest version of the interface for which our declarations were written. */
 static const int known_version = 13040;
@@ -135,6 +138,12 @@ int cuda_driver_initialize(struct cuda_driver *driver, struct error *error)
     return 0;
 }
 
+/* The module creates no device files. Without nvidia-persistenced, the first user of a GPU does. */
+bool cuda_machine_has_driver(void)
+{
+    return access("/dev/nvidiactl", F_OK) == 0 || access(MODULE_VERSION_FILE, F_OK) == 0;
+}
+
 char *cuda_kernel_module_version(void)
 {
     CLEANUP(free_ptr) char *text = NULL;
@@ -142,7 +151,7 @@ char *cuda_kernel_module_version(void)
     char *word, *rest = NULL;
 
     /* "NVRM version: NVIDIA UNIX x86_64 Kernel Module  580.65.06  Sun …" */
-    if (file_read(AT_FDCWD, "/proc/driver/nvidia/version", 4096, &text, &length) < 0)
+    if (file_read(AT_FDCWD, MODULE_VERSION_FILE, 4096, &text, &length) < 0)
         return NULL;
     for (word = strtok_r(text, " \n", &rest); word; word = strtok_r(NULL, " \n", &rest)) {
         if (word[0] >= '1' && word[0] <= '9' && strchr(word, '.'))

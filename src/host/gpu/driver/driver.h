@@ -49,6 +49,9 @@ int cuda_driver_require_checkpoint(const struct cuda_driver *driver, struct erro
 int cuda_driver_require_device_map(const struct cuda_driver *driver, struct error *error);
 int cuda_driver_require_custom_storage(const struct cuda_driver *driver, struct error *error);
 
+/* Whether this machine has NVIDIA's driver, also if no program has used a GPU since the boot. */
+bool cuda_machine_has_driver(void);
+
 /* Returns the version of NVIDIA's kernel module, such as "580.65.06", or NULL if it is not loaded.
  * The caller frees the text. */
 char *cuda_kernel_module_version(void);

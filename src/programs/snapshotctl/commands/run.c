@@ -8,6 +8,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/secret.h"
 #include "base/basic/text.h"
+#include "host/gpu/driver/driver.h"
 #include "host/workload/start.h"
 #include "programs/snapshotctl/attach.h"
 #include "programs/snapshotctl/auto/run.h"
@@ -127,7 +128,7 @@ static bool wants_gpu_library(const struct invocation *invocation)
 
     return text_equal(method, "direct") ||
            (text_equal(method, "auto") && !option_flag(invocation, "host-pids") &&
-            access("/dev/nvidiactl", F_OK) == 0);
+            cuda_machine_has_driver());
 }
 
 /* Returns all variables that the command gets, as a new array. */
