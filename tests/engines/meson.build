@@ -13,6 +13,7 @@ suites += {
   'engines/auto': {'long': true},
   'engines/auto-caller': {'long': true, 'also': 'sanitized'},
   'engines/auto-files': {'long': true},
+  'engines/auto-gpus': {},
   'engines/doctor-report': {},
   'engines/guides': {'long': true},
   'engines/health': {'long': true},

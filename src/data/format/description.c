@@ -152,6 +152,7 @@ static void read_saved_cuda(const json_t *json, struct description *saved)
         cuda->gpus[i] = (struct saved_gpu){.uuid = text_of(entry, "uuid"),
                                            .name = text_of(entry, "name"),
                                            .memory = number_of(entry, "memory"),
+                                           .awake_memory = number_of(entry, "awake_memory"),
                                            .used = flag_of(entry, "used")};
     }
     cuda->processes = allocate_list(list, sizeof *cuda->processes, &cuda->process_count);

@@ -57,6 +57,7 @@ struct saved_container {
 struct saved_gpu {
     const char *uuid, *name;
     uint64_t memory;
+    uint64_t awake_memory; /* of the workload before its hook `prepare`; 0: unknown */
     bool used;
 };
 

@@ -189,6 +189,7 @@ json_t *capture_describe(const struct capture *capture)
     if (source_hooks_record(capture->series->hooks))
         (void)json_object_set(manifest, "hooks", source_hooks_record(capture->series->hooks));
     add_device_objects(capture);
+    capture_gpus_add_awake_memory(&capture->gpus, capture->series->awake_memory);
     if (capture->gpus.description)
         (void)json_object_set(manifest, "cuda", capture->gpus.description);
     return manifest;

@@ -5,9 +5,11 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
+#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "host/gpu/driver/devices.h"
 #include "host/gpu/driver/gpu-memory.h"
+#include "host/gpu/driver/mapped.h"
 #include "host/gpu/memory/paths.h"
 #include "host/gpu/memory/unmovable.h"
 #include "operations/capture/gpu-worker.h"
@@ -165,6 +167,46 @@ int capture_gpus_describe(struct capture_gpus *gpus, const struct capture_source
     record_gpus_with_memory(gpus, devices);
     gpus->memory = preflight->device_memory;
     return 0;
+}
+
+int capture_gpus_measure(pid_t root, json_t **ret_memory, struct error *error)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+    CLEANUP(free_ptr) struct cuda_devices *devices = allocate(sizeof *devices);
+    bool has_cuda = false;
+    int r = process_tree_read(root, &tree, error);
+
+    for (size_t i = 0; r == 0 && i < tree.count && !has_cuda; i++)
+        has_cuda = process_maps_libcuda(tree.processes[i].pid);
+    if (has_cuda)
+        r = cuda_devices_probe(devices, error);
+    if (r < 0)
+        return r;
+    *ret_memory = json_object();
+    for (size_t gpu = 0; gpu < devices->count; gpu++) {
+        uint64_t bytes = 0;
+
+        for (size_t i = 0; i < tree.count; i++)
+            bytes += cuda_memory_of(devices, tree.processes[i].pid, gpu);
+        if (bytes > 0)
+            (void)json_object_set_new(*ret_memory, devices->gpus[gpu].uuid,
+                                      json_integer((json_int_t)bytes));
+    }
+    return 0;
+}
+
+void capture_gpus_add_awake_memory(const struct capture_gpus *gpus, const json_t *memory)
+{
+    json_t *gpu;
+    size_t i;
+
+    json_array_foreach(json_object_get(gpus->description, "gpus"), i, gpu)
+    {
+        json_t *bytes = json_object_get(memory, json_member_text(gpu, "uuid"));
+
+        if (bytes)
+            (void)json_object_set(gpu, "awake_memory", bytes);
+    }
 }
 
 /* A process that is still starting has no device memory yet, and so gets the path "staged". If it

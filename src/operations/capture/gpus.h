@@ -25,6 +25,13 @@ struct capture_gpus {
 int capture_gpus_find(const struct capture_source *source, struct capture_gpus *gpus,
                       struct error *error);
 
+/* Returns {UUID: bytes} for the tree of this process, as a new object. It is empty without CUDA, or
+ * if the driver does not report the memory. */
+int capture_gpus_measure(pid_t root, json_t **ret_memory, struct error *error);
+
+/* Adds such an object from before the hook `prepare`, or NULL, to the description. */
+void capture_gpus_add_awake_memory(const struct capture_gpus *gpus, const json_t *memory);
+
 /* Describes the driver and the GPUs for the manifest, and sets the members of `preflight` that
  * concern GPUs. */
 int capture_gpus_describe(struct capture_gpus *gpus, const struct capture_source *source,

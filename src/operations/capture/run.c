@@ -60,6 +60,9 @@ static int run_hooks_of_source(const struct capture_request *request, struct cap
         r = capture_check_lasting_refusals(request, error);
     if (r == 0)
         r = source_hooks_ask_canary(series->hooks, error);
+    /* An engine takes as much again when it wakes, without looking at what is free. */
+    if (r == 0 && source_hooks_may_pause(series->hooks))
+        r = capture_gpus_measure(series->root, &series->awake_memory, error);
     if (r == 0)
         r = source_hooks_prepare(series->hooks, error);
     if (r == 0)
@@ -137,6 +140,7 @@ static int wake_after_failure(struct capture_series *series, int result, struct 
 static void capture_series_done(struct capture_series *series)
 {
     source_hooks_free(series->hooks);
+    json_decref(series->awake_memory);
     close_fd(&series->lock);
     phases_done(&series->phases);
 }

@@ -54,10 +54,11 @@ struct capture_snapshot {
 
 /* What the attempts of one checkpoint share (run.c). */
 struct capture_series {
-    struct source_hooks *hooks; /* NULL: it has none, and the next three are unused */
+    struct source_hooks *hooks; /* NULL: it has none, and the next four are unused */
     struct phases phases;       /* of the hooks */
     pid_t root;                 /* of the source that they have prepared */
     int lock;                   /* of that source, from before the hooks until it is awake */
+    json_t *awake_memory;       /* on its GPUs before that (capture_gpus_measure()), or NULL */
     bool expects_connections;   /* an earlier attempt failed because of a busy connection */
     /* Another attempt may follow this one: after any transient failure; after one by a probe; after
      * one by a process that was ending. */

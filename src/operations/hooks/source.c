@@ -337,6 +337,11 @@ int source_hooks_prepare(struct source_hooks *hooks, struct error *error)
     return r < 0 ? r : fault_point("hooks-prepared", error);
 }
 
+bool source_hooks_may_pause(const struct source_hooks *hooks)
+{
+    return json_array_size(json_object_get(hooks->recipe, "pause")) > 0;
+}
+
 json_t *source_hooks_record(const struct source_hooks *hooks)
 {
     return hooks ? hooks->record : NULL;

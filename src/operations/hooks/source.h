@@ -36,6 +36,9 @@ int source_hooks_warm_up(struct source_hooks *hooks, struct error *error);
 int source_hooks_ask_canary(struct source_hooks *hooks, struct error *error);
 int source_hooks_prepare(struct source_hooks *hooks, struct error *error);
 
+/* Whether source_hooks_prepare() has a method with which the source may free memory. */
+bool source_hooks_may_pause(const struct source_hooks *hooks);
+
 /* The member `hooks` of the manifest. NULL: no profile applies, or `hooks` is NULL. Borrowed. */
 json_t *source_hooks_record(const struct source_hooks *hooks);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
@@ -59,8 +60,17 @@ static size_t read_recorded_gpus(const struct saved_cuda *cuda,
     return count;
 }
 
-/* Reads how much memory the processes need on each GPU. Empty for old snapshots, which don't record
- * it. */
+static uint64_t find_awake_memory(const struct saved_cuda *cuda, const char *uuid)
+{
+    for (size_t i = 0; i < cuda->gpu_count; i++) {
+        if (text_equal(cuda->gpus[i].uuid, uuid))
+            return cuda->gpus[i].awake_memory;
+    }
+    return 0;
+}
+
+/* Reads how much memory the processes need on each GPU, also after the hook `wake`. Empty for old
+ * snapshots, which don't record it. */
 static size_t read_memory_needs(const struct saved_cuda *cuda,
                                 struct cuda_memory_need needs[static CUDA_GPUS_MAX])
 {
@@ -84,6 +94,8 @@ static size_t read_memory_needs(const struct saved_cuda *cuda,
             needs[at].bytes += (uint64_t)bytes;
         }
     }
+    for (size_t i = 0; i < count; i++)
+        needs[i].bytes = MAX(needs[i].bytes, find_awake_memory(cuda, needs[i].uuid));
     return count;
 }
 
