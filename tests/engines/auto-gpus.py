@@ -6,11 +6,11 @@ import shutil
 import pytest
 from auto_start import Start, expect_restored, expect_saved, expect_unsaved, running, vllm
 
-from harness import check, contains, equal, read, tree
+from harness import contains, equal, read, tree
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
-ENGINE = vllm("--test-gpu")
+ENGINE = vllm("--test-gpu", "--test-loading", "loading")
 WITH_MODULE = 'mount --bind "$0" /proc/driver && exec "$@"'
 ANOTHER_PROGRAM = 1  # a process that always exists
 
@@ -38,14 +38,12 @@ def save_with_memory(machine, gpus, used, *options):
     """Saves an engine that has 900 MiB on the GPU `used`. The driver has to learn its pid before it is ready."""
     loading = machine.folder / "loading"
     loading.touch()
-    command = [*ENGINE, "--test-loading", loading]
-    source = Start(machine, command, *options, **install(machine, gpus))
+    source = Start(machine, ENGINE, *options, **install(machine, gpus))
     source.wait_for(lambda: "serving" in read(source.output) and running(machine), "a running engine")
     install(machine, gpus, f"use {used} {tree(running(machine)[0]['pid'])[-1]} 900")
     loading.unlink()
     contains(source.line(), ", and saved ")
     equal(source.stop(), 0)
-    return command
 
 
 def test_a_gpu_without_room_for_the_cache_costs_no_restore(machine):
@@ -54,12 +52,45 @@ def test_a_gpu_without_room_for_the_cache_costs_no_restore(machine):
     pause = {"name": "own", "prepare": [{"exec": {"command": free_cache}}], "wake": [{"exec": {"command": ["true"]}}]}
     profile = machine.folder / "profile.json"
     profile.write_text(json.dumps({"extends": "vllm", "pause": [pause]}))
-    command = save_with_memory(machine, [gpu], gpu, "--profile", profile)
+    save_with_memory(machine, [gpu], gpu, "--profile", profile)
     (process,) = machine.must("inspect", machine.must("list")["snapshots"][0]["id"])["cuda"]["processes"]
     equal(process["device_memory"], [{"gpu": gpu, "bytes": 300 << 20}], "the memory of the paused engine")
 
-    line = expect_unsaved(machine, command, "--profile", profile, why="[cuda-gpu-full]",
+    line = expect_unsaved(machine, ENGINE, "--profile", profile, why="[cuda-gpu-full]",
                           **install(machine, [gpu], f"use {gpu} {ANOTHER_PROGRAM} 101"))
     contains(line, "900.0 MiB of memory are needed")
-    expect_restored(machine, command, "--profile", profile,
+    expect_restored(machine, ENGINE, "--profile", profile,
                     **install(machine, [gpu], f"use {gpu} {ANOTHER_PROGRAM} 100"))
+
+
+def test_each_number_of_gpus_has_its_snapshot(machine):
+    expect_saved(machine, ENGINE, **install(machine, uuids("ab")))
+    expect_saved(machine, ENGINE, why="differs in the GPU", **install(machine, uuids("a")))
+    expect_restored(machine, ENGINE, **install(machine, uuids("ab")))
+    expect_restored(machine, ENGINE, **install(machine, uuids("a")))
+
+
+def test_a_machine_keeps_an_id_of_release_0_5_0_while_it_fits(machine):
+    # That id lacks the number of GPUs. The history of a machine shows that it has used it.
+    expect_saved(machine, ENGINE, **install(machine, uuids("ab")))
+    (history,) = machine.folder.glob("store/.auto/*.json")
+    stem, _, machine_class = history.stem.rpartition("-")
+    former = history.rename(history.with_stem(f"{stem}-{(int(machine_class, 16) - 2) % 2**32:08x}"))
+    machine.must("delete", history.stem)
+    former.write_text(json.dumps({"version": 1, "restored": True}))
+    save_with_memory(machine, uuids("ab"), uuids("b")[0])
+    equal([one["id"] for one in machine.must("list")["snapshots"]], [former.stem])
+    expect_restored(machine, ENGINE, **install(machine, uuids("ab")))
+
+    expect_unsaved(machine, ENGINE, why="[cuda-gpu-missing]", **install(machine, uuids("a")))
+    expect_saved(machine, ENGINE, **install(machine, uuids("a")))
+
+
+def test_a_copy_uses_the_gpu_that_its_command_names(machine):
+    second = ["--env", "CUDA_VISIBLE_DEVICES=1"]
+    save_with_memory(machine, uuids("ab"), uuids("b")[0], *second)
+    other, named = gpus = uuids("cd")
+    line = expect_unsaved(machine, ENGINE, *second, why="[cuda-gpu-full]",
+                          **install(machine, gpus, f"use {named} {ANOTHER_PROGRAM} 500"))
+    contains(line, f"needed on {named}")
+    expect_restored(machine, ENGINE, *second, **install(machine, gpus, f"use {other} {ANOTHER_PROGRAM} 500"))

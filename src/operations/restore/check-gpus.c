@@ -99,18 +99,40 @@ static size_t read_memory_needs(const struct saved_cuda *cuda,
     return count;
 }
 
-static int choose_device_map(const struct saved_cuda *cuda, const char *wanted,
+/* Returns a device map in which each GPU of the workload is replaced by the one with its index.
+ * NULL if that moves none, or if the machine has too few. */
+static char *map_gpus_by_index(const struct saved_cuda *cuda, const struct cuda_devices *present)
+{
+    CLEANUP(buffer_done) struct buffer map = BUFFER_INIT(2 * CUDA_GPUS_MAX * CUDA_UUID_TEXT_SIZE);
+    bool moves = false;
+
+    for (size_t i = 0; i < cuda->gpu_count; i++) {
+        const struct saved_gpu *gpu = &cuda->gpus[i];
+
+        if (!gpu->used || !gpu->uuid)
+            continue;
+        if (i >= present->count)
+            return NULL;
+        moves = moves || strcasecmp(gpu->uuid, present->gpus[i].uuid) != 0;
+        (void)buffer_printf(&map, "%s%s=%s", map.length ? "," : "", gpu->uuid,
+                            present->gpus[i].uuid);
+    }
+    return moves ? text_copy(map.data) : NULL;
+}
+
+static int choose_device_map(const struct saved_cuda *cuda, const char *wanted, bool by_index,
                              const struct cuda_devices *present, struct cuda_device_map *ret_map,
                              struct error *error)
 {
     CLEANUP(free_ptr) struct cuda_gpu *recorded = allocate(CUDA_GPUS_MAX * sizeof *recorded);
+    CLEANUP(free_ptr) char *indexed = by_index ? map_gpus_by_index(cuda, present) : NULL;
     size_t count = read_recorded_gpus(cuda, recorded);
     int r;
 
-    if (!wanted)
+    if (!wanted && !by_index)
         return cuda_device_map_automatic(recorded, count, present->gpus, present->count, ret_map,
                                          error);
-    r = cuda_device_map_parse(wanted, ret_map, error);
+    r = cuda_device_map_parse(wanted ? wanted : indexed, ret_map, error);
     if (r < 0)
         return r;
     return cuda_device_map_check(ret_map, recorded, count, present->gpus, present->count, error);
@@ -192,7 +214,7 @@ static int choose_fitting_gpus(const struct saved_cuda *cuda, const char *wanted
     if (r == 0 && limits->devices >= 0)
         cuda_devices_limit(present, limits->devices, limits->visible);
     if (r == 0)
-        r = choose_device_map(cuda, wanted, present, ret_map, error);
+        r = choose_device_map(cuda, wanted, limits->by_index, present, ret_map, error);
     if (r == 0)
         r = check_peer_access(cuda, ret_map, present, error);
     return r < 0

@@ -186,6 +186,7 @@ struct restore_gpu_limits {
     int devices;         /* its /dev, or -1: the processes may use all GPUs of the machine */
     const char *visible; /* its NVIDIA_VISIBLE_DEVICES, or NULL */
     bool same_driver;    /* the machine must have the driver build of the checkpoint */
+    bool by_index;       /* each GPU is replaced by the one with its index, however full that is */
 };
 
 /* Sets the error "driver-differs", with the versions of the snapshot and of the target. */

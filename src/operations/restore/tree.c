@@ -86,6 +86,10 @@ static int check_rehearsal(struct restore *common, struct error *error)
 static int check_tree(struct restore *common, struct error *error)
 {
     struct tree_restore *restore = (struct tree_restore *)common;
+    /* A copy in place of a given command has to use the GPUs that this command would choose, as by
+     * CUDA_VISIBLE_DEVICES. Others may be meant for other servers. */
+    const struct restore_gpu_limits gpus = {.devices = -1,
+                                            .by_index = common->options->hooks.arguments != NULL};
     int r = check_machine(common, error);
 
     if (r == 0)
@@ -103,7 +107,7 @@ static int check_tree(struct restore *common, struct error *error)
     if (r < 0)
         return r;
     tree_restore_report_later_changes(restore);
-    return restore_check_gpus(common, RESTORE_ALL_GPUS, error);
+    return restore_check_gpus(common, &gpus, error);
 }
 
 enum { NAME_TRIES = 40, NAME_PAUSE_MSEC = 50 };

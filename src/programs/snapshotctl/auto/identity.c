@@ -13,8 +13,10 @@
 #include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "data/copy/sha256.h"
+#include "host/gpu/driver/devices.h"
 #include "host/gpu/driver/driver.h"
 #include "kube/auto/node-class.h"
+#include "programs/snapshotctl/auto/history.h"
 #include "programs/snapshotctl/launch.h"
 
 #define PART_PROGRAM "the program"
@@ -158,15 +160,35 @@ static json_t *describe_template(const struct auto_request *request)
     return parts;
 }
 
+static char *format_command_id(const struct auto_request *request, const json_t *parts,
+                               uint32_t class)
+{
+    CLEANUP(free_ptr) char *stem = launch_name_of(request->workload->command[0]);
+
+    return text_format("auto-%.24s-%.16s-%08" PRIx32, stem, digest_value(parts).text, class);
+}
+
+/* A pod gets the GPUs that it asks for, but a command sees all of the machine, so their number
+ * counts. It did not in release 0.5.0, and a machine that has a use for such an id keeps it. */
+static uint32_t read_machine_class(const struct auto_request *request, const json_t *parts)
+{
+    CLEANUP(free_ptr) struct cuda_gpu *gpus = allocate(CUDA_GPUS_MAX * sizeof *gpus);
+    CLEANUP(free_ptr) char *driver = cuda_kernel_module_version();
+    const uint32_t class = node_class_read("", driver).with_gpus.digest;
+    CLEANUP(free_ptr) char *former_id = format_command_id(request, parts, class);
+    const struct history former = history_read(request->invocation->root, former_id);
+
+    if ((former.saved || former.restored) && !text_equal(former.why_cold.code, "cuda-gpu-missing"))
+        return class;
+    return class + (uint32_t)cuda_devices_from_proc("", gpus);
+}
+
 struct auto_identity auto_identity_read(const struct auto_request *request)
 {
-    CLEANUP(free_ptr) char *driver = cuda_kernel_module_version();
-    CLEANUP(free_ptr) char *stem = launch_name_of(request->workload->command[0]);
-    const uint32_t class = node_class_read("", driver).with_gpus.digest;
     struct auto_identity identity = {.parts = describe_template(request)};
+    const uint32_t class = read_machine_class(request, identity.parts);
 
-    identity.id =
-        text_format("auto-%.24s-%.16s-%08" PRIx32, stem, digest_value(identity.parts).text, class);
+    identity.id = format_command_id(request, identity.parts, class);
     add_digest(identity.parts, "the GPU, its driver or the processor", json_integer(class));
     return identity;
 }

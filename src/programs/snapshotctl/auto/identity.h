@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The id of the snapshots of a command: "auto-PROGRAM-TEMPLATE-CLASS". The class of the machine is
- * that of the label (kube/auto/id.h). A change of what the template digests makes all such commands
- * start cold once after an upgrade.
+ * that of the label (kube/auto/id.h) plus its number of GPUs. A change of what the template digests
+ * makes all such commands start cold once after an upgrade.
  */
 #pragma once
 
