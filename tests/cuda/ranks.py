@@ -121,13 +121,15 @@ def test_onto_other_gpus(setup):
 
 def test_memory_that_cant_return(setup):
     # It is found before anything is touched, and the message has the cure.
-    for way, code, cure in (("multicast", "gpu-memory-multicast", "NCCL_NVLS_ENABLE=0"),
-                            ("host", "gpu-memory-host-shared", "NCCL_CUMEM_HOST_ENABLE=0"),
-                            ("small", "gpu-memory-ipc-small", "2 MiB or more")):
+    for way, code, *cures in (("multicast", "gpu-memory-multicast", "NCCL_NVLS_ENABLE=0",
+                               "VLLM_FLASHINFER_ALLREDUCE_BACKEND=trtllm"),
+                              ("host", "gpu-memory-host-shared", "NCCL_CUMEM_HOST_ENABLE=0"),
+                              ("small", "gpu-memory-ipc-small", "2 MiB or more")):
         source = ranks(setup, way)
         for command in (("checkpoint", source.name), ("suspend", source.name)):
             done = source.call(*command)
-            check(done.status == 3 and done.code == code and cure in done.errors, f"{way}: {done}")
+            check(done.status == 3 and done.code == code and all(cure in done.errors for cure in cures),
+                  f"{way}: {done}")
             source.verify()
         source.close()
 

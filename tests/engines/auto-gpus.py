@@ -34,13 +34,17 @@ def install(machine, gpus, *lines):
     return {"before": ["unshare", "--mount", "sh", "-c", WITH_MODULE, module.parent]}
 
 
+def engine_pid(machine):
+    return tree(running(machine)[0]["pid"])[-1]
+
+
 def save_with_memory(machine, gpus, used, *options):
     """Saves an engine that has 900 MiB on the GPU `used`. The driver has to learn its pid before it is ready."""
     loading = machine.folder / "loading"
     loading.touch()
     source = Start(machine, ENGINE, *options, **install(machine, gpus))
     source.wait_for(lambda: "serving" in read(source.output) and running(machine), "a running engine")
-    install(machine, gpus, f"use {used} {tree(running(machine)[0]['pid'])[-1]} 900")
+    install(machine, gpus, f"use {used} {engine_pid(machine)} 900")
     loading.unlink()
     contains(source.line(), ", and saved ")
     equal(source.stop(), 0)
@@ -94,3 +98,16 @@ def test_a_copy_uses_the_gpu_that_its_command_names(machine):
                           **install(machine, gpus, f"use {named} {ANOTHER_PROGRAM} 500"))
     contains(line, f"needed on {named}")
     expect_restored(machine, ENGINE, *second, **install(machine, gpus, f"use {other} {ANOTHER_PROGRAM} 500"))
+
+
+@pytest.mark.parametrize("arguments, is_set", [([], True), (["--distributed-executor-backend", "ray"], False)],
+                         ids=["one machine", "several"])
+def test_flashinfer_uses_no_multicast_on_one_machine(machine, arguments, is_set):
+    source = Start(machine, vllm("-tp", 2, *arguments))
+    contains(source.line(), ", and saved ")
+    variables = read(f"/proc/{engine_pid(machine)}/environ").split("\0")
+    equal("VLLM_FLASHINFER_ALLREDUCE_BACKEND=trtllm" in variables, is_set, "whether the backend is chosen")
+    (history,) = machine.folder.glob("store/.auto/*.json")
+    parts = [part for part in json.loads(history.read_text())["parts"] if part.startswith("the variable VLLM_")]
+    equal(sorted(parts), ["the variable VLLM_ALLREDUCE_USE_SYMM_MEM", "the variable VLLM_NO_USAGE_STATS"],
+          "vLLM's variables in the id, as in release 0.5.0")

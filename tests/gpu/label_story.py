@@ -36,8 +36,8 @@ REQUESTS, CLIENTS, PROMPT_TOKENS, ANSWER_TOKENS = 64, 16, 512, 64  # of the traf
 VARIABLES = {
     # The machine has no network, and the kit no sources of FlashInfer's kernels.
     "HF_HUB_OFFLINE": "1", "VLLM_NO_USAGE_STATS": "1", "VLLM_USE_FLASHINFER_SAMPLER": "0",
-    # The profile sets it in the source. It is part of the key of vLLM's compile cache, so all pods need it.
-    "VLLM_ALLREDUCE_USE_SYMM_MEM": "0",
+    # The profile sets them in the source. They are part of the key of vLLM's compile cache, so all pods need them.
+    "VLLM_ALLREDUCE_USE_SYMM_MEM": "0", "VLLM_FLASHINFER_ALLREDUCE_BACKEND": "trtllm",
     # Beside vLLM's own cache, on the volume that the pods share.
     "TRITON_CACHE_DIR": "/root/.cache/triton", "TORCHINDUCTOR_CACHE_DIR": "/root/.cache/inductor",
 }

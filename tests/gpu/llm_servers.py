@@ -142,8 +142,8 @@ class Vllm(Server):
         super().__init__(case, env, program, site, weights)
         self.environment.update(VLLM_NO_USAGE_STATS="1", VLLM_HOST_IP="127.0.0.1", VLLM_USE_FLASHINFER_SAMPLER="0",
                                 VLLM_CACHE_ROOT=str(self.caches / "vllm"))
-        # `snapshotctl run` sets it, and a start by hand would miss the compile caches without it.
-        self.environment["VLLM_ALLREDUCE_USE_SYMM_MEM"] = "0"
+        # `snapshotctl run` sets them, and a start by hand would miss the compile caches without them.
+        self.environment.update(VLLM_ALLREDUCE_USE_SYMM_MEM="0", VLLM_FLASHINFER_ALLREDUCE_BACKEND="trtllm")
         self.options += env.options.vllm_option + ["--test-gpu"] * bool(env.stand_in)
         if not stock:
             self.options += ["--max-model-len", 4096, "--gpu-memory-utilization", env.options.vllm_share,

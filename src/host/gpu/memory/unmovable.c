@@ -11,7 +11,9 @@ static const struct {
 } known[] = {
     {GPUMEM_UNMOVABLE_MULTICAST,
      {"gpu-memory-multicast", "uses NVLink multicast (NVLS)",
-      "start it with NCCL_NVLS_ENABLE=0 and TORCH_SYMM_MEM_DISABLE_MULTICAST=1"}},
+      "start it with NCCL_NVLS_ENABLE=0 and TORCH_SYMM_MEM_DISABLE_MULTICAST=1, and vLLM on one "
+      "machine also with VLLM_ALLREDUCE_USE_SYMM_MEM=0 and "
+      "VLLM_FLASHINFER_ALLREDUCE_BACKEND=trtllm"}},
     {GPUMEM_UNMOVABLE_HOST,
      {"gpu-memory-host-shared", "shares host memory that the CUDA driver manages",
       "start it with NCCL_CUMEM_HOST_ENABLE=0"}},

@@ -16,6 +16,8 @@
 #include "programs/snapshotctl/invocation.h"
 #include "programs/snapshotctl/launch.h"
 
+#define FLASHINFER_BACKEND "VLLM_FLASHINFER_ALLREDUCE_BACKEND"
+
 enum { NOTE_MAXIMUM = 4096 };
 
 static bool variable_is_set(const struct invocation *invocation, const char *name)
@@ -131,17 +133,23 @@ static bool wants_gpu_library(const struct invocation *invocation)
             cuda_machine_has_driver());
 }
 
-/* Returns all variables that the command gets, as a new array. */
-static json_t *list_all_variables(const struct workload_request *request)
+/* Returns the variables that the command gets, as a new array. They are part of its id, so one that
+ * the profile of release 0.5.0 did not add is left out. That release could save vLLM only where it
+ * used this backend anyway, or none. */
+static json_t *list_all_variables(const struct invocation *invocation,
+                                  const struct workload_request *request)
 {
+    const bool is_chosen = variable_is_set(invocation, FLASHINFER_BACKEND);
     json_t *all = json_array();
 
     for (char **variable = environ; *variable; variable++)
         (void)json_array_append_new(all, json_string_nocheck(*variable));
     if (request->user)
         workload_user_list_variables(request->user, all);
-    for (const char *const *variable = request->environment; *variable; variable++)
-        (void)json_array_append_new(all, json_string_nocheck(*variable));
+    for (const char *const *variable = request->environment; *variable; variable++) {
+        if (is_chosen || !text_equal(*variable, FLASHINFER_BACKEND "=trtllm"))
+            (void)json_array_append_new(all, json_string_nocheck(*variable));
+    }
     return all;
 }
 
@@ -151,7 +159,7 @@ static int run_automatically(const struct invocation *invocation,
                              const struct run_engine *engine, struct error *obstacle,
                              struct error *error)
 {
-    json_auto_t *environment = list_all_variables(workload);
+    json_auto_t *environment = list_all_variables(invocation, workload);
     const struct auto_request request = {.invocation = invocation,
                                          .workload = workload,
                                          .command = engine->command,
