@@ -13,9 +13,10 @@ from harness.stores import runtime
 
 HOST = "/mnt/host"
 BOOT_TIMEOUT = 900
-# Without the checks and defences that only cost time here, and with time for services on a busy machine.
+# Without the checks and defences that only cost time here, and with time for services on a busy machine. There,
+# the kernel would also distrust the TSC, and each look at the clock would become a system call and a read of a device.
 KERNEL_ARGUMENTS = ("console=ttyS0 loglevel=4 mitigations=off nowatchdog cryptomgr.notests no_timer_check "
-                    "init_on_alloc=0 net.ifnames=0 systemd.default_timeout_start_sec=900")
+                    "init_on_alloc=0 net.ifnames=0 systemd.default_timeout_start_sec=900 tsc=reliable")
 
 
 def find_disk(kernel):
@@ -28,13 +29,13 @@ def find_disk(kernel):
 class Server:
     """Its network device ends in the network that the command `enter` enters, or else in that of the caller, which
     has to be one of its own. There it joins `bridge`, or gets the address of the gateway. `folder` gets the changes of
-    the disk, and console.log."""
+    the disk, and console.log. `disks` are the files of further ones, from /dev/vdb on."""
 
     def __init__(self, folder, kernel=None, enter=(), address="192.0.2.2", gateway="192.0.2.1", bridge=None,
-                 memory="3G", hostname="server"):
+                 memory="3G", hostname="server", disks=()):
         self.folder, self.disk, self.enter = pathlib.Path(folder), find_disk(kernel), list(enter)
         self.address, self.gateway, self.bridge = address, gateway, bridge
-        self.memory, self.hostname = memory, hostname
+        self.memory, self.hostname, self.disks = memory, hostname, disks
         self.console = self.folder / "console.log"
         self.device = f"server{address.rpartition('.')[2]}"
         self.qemu = None
@@ -67,6 +68,7 @@ class Server:
                  "-chardev", f"file,id=console,append=on,path={self.console}", "-serial", "chardev:console",
                  "-nic", f"tap,ifname={self.device},script=no,downscript=no,model=virtio-net-pci",
                  "-drive", f"file={self.folder}/disk,format=qcow2,if=virtio,cache=unsafe",
+                 *(word for one in self.disks for word in ("-drive", f"file={one},format=raw,if=virtio,cache=unsafe")),
                  "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap",
                  "-kernel", self.disk / "vmlinux", "-initrd", self.disk / "initrd.img",
                  "-append", f"{KERNEL_ARGUMENTS} systemd.hostname={self.hostname} address={self.address}/24 "
