@@ -174,40 +174,80 @@ def test_a_large_log_starts_empty_on_another_machine(machine, home, mode):
 @pytest.mark.long(but=["folder", "mapped"])
 def test_a_model_in_the_shared_memory_of_the_machine(machine, shm, name, start):
     write(shm / name, "old")
-    write(shm / "psm_1", "of the machine")
-    (shm / "current").symlink_to("model")
-    command = server(machine, f"{start}; own = open('/dev/shm/psm_' + '1', 'x+'); own.write('own'); own.flush()",
-                     "[str(weights[:3]), read(own.name), os.path.isdir('/dev/shm/later')]")
+    if "current" in start:
+        (shm / "current").symlink_to("model")
+    command = server(machine, start, "str(weights[:3])")
     more = {"cwd": shm / "model"} if "/dev/shm" not in start else {}
-    text, own, _ = expect_saved(machine, *command, **more)
-    contains(text, "old")
-    equal(own, "own")
-    (shm / "later").mkdir()
-    equal(expect_restored(machine, *command, **more), [text, "own", True])
+    contains(expect_saved(machine, *command, **more), "old")
+    contains(expect_restored(machine, *command, **more), "old")
     write(shm / name, "new")
-    contains(expect_saved(machine, *command, why="[file-changed]", **more)[0], "new")
-    (shm / "later").rmdir()
-    equal(expect_restored(machine, *command, **more)[1:], ["own", False])
-    equal((read(shm / name), read(shm / "psm_1")), ("new", "of the machine"))
-    equal(set(os.listdir(shm)), {name.split("/")[0], "psm_1", "current"})
+    contains(expect_saved(machine, *command, why="[file-changed]", **more), "new")
+    contains(expect_restored(machine, *command, **more), "new")
+
+
+@pytest.mark.parametrize("name, script", [
+    ("model/weights", "rm -rf /dev/shm/model; cp -r model /dev/shm/model"),
+    ("model/weights", "cp -r model /dev/shm/"),
+    ("model.gguf", "rm /dev/shm/model.gguf; cp model/weights /dev/shm/model.gguf"),
+    ("model.gguf", "cp model/weights /dev/shm/part; mv /dev/shm/part /dev/shm/model.gguf"),
+], ids=["rm -r", "cp -r", "rm", "mv"])
+@pytest.mark.long(but=["rm -r", "mv"])
+def test_a_script_replaces_its_model_in_the_shared_memory(machine, shm, home, name, script):
+    write(shm / name, "of an earlier start")
+    write(home / "model/weights", "old")
+    write(home / "start", f'set -e; {script}; exec "$@"')
+    command, *options = server(machine, f"weights = read('/dev/shm/' + '{name}')", "weights")
+    start = ["sh", "start", *command], *options
+    equal(expect_saved(machine, *start, cwd=home), "old")
+    equal(expect_restored(machine, *start, cwd=home), "old")
+    write(home / "model/weights", "new")
+    equal(expect_saved(machine, *start, why="[file-changed]", cwd=home), "new")
+    equal(expect_restored(machine, *start, cwd=home), "new")
+    equal(read(shm / name), "new")
+
+
+@pytest.mark.parametrize("has_model", [True, False], ids=["beside a model", "private"])
+def test_shared_memory_of_the_program_is_as_it_was_saved(machine, shm, has_model):
+    write(shm / "psm_other", "of the machine")
+    if has_model:
+        (shm / "model").mkdir()
+    command = server(machine, "import multiprocessing; lock = multiprocessing.Lock()\n"
+                     "own = open('/dev/shm/psm_' + 'own', 'x+b'); own.truncate(100 << 20)\n"
+                     "memory = mmap.mmap(own.fileno(), 0); memory.write(b'saved')",
+                     "[memory[:6].decode(), memory.write(b'!'), lock.acquire(False), "
+                     "os.path.exists('/dev/shm/psm_' + 'other')]")
+    expected = ["saved\0", 1, True, has_model]
+    equal(expect_saved(machine, *command), expected)
+    equal(expect_restored(machine, *command), expected)
+    equal(read(shm / "psm_other"), "of the machine")
+    run("find", shm, "-mindepth", "1", "!", "-name", "model", "!", "-name", "psm_other", "-delete")
+    equal(expect_restored(machine, *command), expected)
 
 
 @pytest.mark.long
-def test_temporary_files_in_a_folder_of_the_shared_memory(machine, shm):
-    for name in "tmp", "unrelated":
-        (shm / name).mkdir()
-    go = machine.folder / "go"
-    command = (*server(machine, "pathlib.Path('/dev/shm/tmp/own').write_text('own')\n"
-                       f"while not os.path.exists('{go}'): os.sched_yield()", "read('/dev/shm/tmp/own')"),
-               "--env", "TMPDIR=/dev/shm/tmp")
-    source = Start(machine, *command)
-    source.wait_for((shm / "tmp/own").exists, "its file")
-    (shm / "unrelated").rmdir()
-    go.touch()
-    contains(source.line(), ", and saved ")
-    equal(source.stop(), 0)
-    shutil.rmtree(shm / "tmp")
-    equal(expect_restored(machine, *command), "own")
+def test_a_copy_leaves_the_shared_memory_of_another_workload_alone(machine, shm):
+    # Programs put their process ids into such names, and those are the same in all workloads.
+    write(shm / "model/weights", "old")
+    command = server(machine, "pathlib.Path('/dev/shm/omp_' + '2').write_text('saved')",
+                     "[read('/dev/shm/omp_' + '2'), read('/dev/shm/model/weights')]")
+    expect_saved(machine, *command)
+    (shm / "omp_2").unlink()
+    profile = machine.folder / "other-profile"
+    profile.write_text(json.dumps({"port": int(PORT) + 1, "ready": [{"http": {"path": "/health"}}]}))
+    other = Start(machine, [sys.executable, "-IS", "-c", SERVER, int(PORT) + 1,
+                            "pathlib.Path('/dev/shm/omp_' + '2').write_text('other')", "0"], "--profile", profile)
+    contains(other.line(), ", and saved ")
+    equal(expect_restored(machine, *command), ["saved", "old"])
+    equal(read(shm / "omp_2"), "other")
+
+
+def test_the_line_names_a_model_that_has_appeared_in_the_shared_memory(machine, shm):
+    command = server(machine, "", "os.listdir('/dev/shm')")
+    equal(expect_saved(machine, *command), [])
+    (shm / "model").mkdir()
+    equal(expect_saved(machine, *command, why="differs in whether /dev/shm has a folder or a model"), ["model"])
+    (shm / "model").rmdir()
+    equal(expect_restored(machine, *command), [])
 
 
 def test_headers_of_the_system_do_not_count(machine):

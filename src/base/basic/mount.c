@@ -6,7 +6,6 @@
 #include <linux/mount.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -25,35 +24,6 @@ int mount_add_attributes(int mount, uint64_t attributes, int users, unsigned fla
                    sizeof attribute) < 0
                ? -errno
                : 0;
-}
-
-void mount_point_remove(int directory, const char *name)
-{
-    if (unlinkat(directory, name, 0) < 0 && errno == EISDIR)
-        (void)unlinkat(directory, name, AT_REMOVEDIR);
-}
-
-int mount_entry_of(int from, const char *name, int to)
-{
-    CLEANUP(close_fd)
-    int tree = (int)syscall(SYS_open_tree, from, name,
-                            OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE |
-                                AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT);
-    struct statx st;
-    int r;
-
-    /* A file server that doesn't answer must not block this. */
-    if (tree < 0 || statx(tree, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &st) < 0)
-        return errno == EACCES || errno == EINVAL || errno == ENOTCONN ? -ENOENT : -errno;
-    /* The mount point of a file is a link that leads nowhere. So nobody ever finds an empty file
-     * there. */
-    if (S_ISDIR(st.stx_mode) ? mkdirat(to, name, 0555) < 0 : symlinkat("/proc/0/0", to, name) < 0)
-        return errno == EEXIST ? -ENOENT : -errno;
-    if (syscall(SYS_move_mount, tree, "", to, name, MOVE_MOUNT_F_EMPTY_PATH) == 0)
-        return steal_fd(&tree);
-    r = errno == EINVAL || errno == ELOOP ? -ENOENT : -errno;
-    mount_point_remove(to, name);
-    return r;
 }
 
 bool mount_option_next(char **cursor, char **ret_name, char **ret_value)

@@ -28,14 +28,6 @@ int mount_make_tmpfs(const char *source, const char *size, const char *mode, uns
 int mount_make_labeled_tmpfs(const char *source, const char *size, const char *mode,
                              const char *label, unsigned attributes);
 
-/* Mounts the entry `name` of the open directory `from`, with the mounts below it, on a new entry of
- * that name in `to`. Returns a descriptor of the mount or a negative errno. -ENOENT: the entry is
- * gone or can't be mounted, or the name is taken in `to`. */
-int mount_entry_of(int from, const char *name, int to);
-
-/* Removes such a new entry, once nothing is mounted on it. */
-void mount_point_remove(int directory, const char *name);
-
 /* Takes the next option from a list such as `rw,context="a:b:c:s0:c1,c2",size=4k`, which it
  * modifies. Commas in quotes belong to the value, the quotes don't. `ret_value` is NULL for an
  * option without one. Returns false at the end. */

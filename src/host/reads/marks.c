@@ -17,6 +17,7 @@ enum { MARK_TIMEOUT_MSEC = 2000 };
 struct marking {
     int events, root;
     const struct mount_table *mounts;
+    bool shm;
     mount_filter *filter;
     const void *context;
 };
@@ -38,7 +39,8 @@ static void mark_mount(const struct marking *marking, const struct mount *mount)
     CLEANUP(close_fd) int point = -1;
 
     if (mount_is_pseudo(mount) || text_equal(mount->type, "autofs") ||
-        (path_is_within(mount->point, "/dev") && !text_starts_with(mount->point, "/dev/shm/")) ||
+        (path_is_within(mount->point, "/dev") &&
+         !(marking->shm && path_is_within(mount->point, "/dev/shm"))) ||
         path_is_within(mount->point, "/proc") || path_is_within(mount->point, "/sys") ||
         (marking->filter && !marking->filter(mount, marking->context)))
         return;
@@ -63,10 +65,10 @@ static int mark_local_mounts_first(int socket, void *context)
 }
 
 /* A mark checks the rights of its mount point, for which a dead file server never answers. */
-void read_marks_add(int events, int root, const struct mount_table *mounts, mount_filter *filter,
-                    const void *context)
+void read_marks_add(int events, int root, const struct mount_table *mounts, bool shm,
+                    mount_filter *filter, const void *context)
 {
-    struct marking marking = {events, root, mounts, filter, context};
+    struct marking marking = {events, root, mounts, shm, filter, context};
     CLEANUP(leaf_abandon) struct leaf leaf = LEAF_INIT;
 
     if (leaf_start(mark_local_mounts_first, &marking, LEAF_DIES_WITH_PARENT, &leaf, NULL) == 0)

@@ -9,10 +9,11 @@
 
 typedef bool mount_filter(const struct mount *mount, const void *context);
 
-/* Marks the mounts below `root` that have stored files and pass `filter`, which may be NULL. A file
- * server that does not answer within seconds stays unmarked. */
-void read_marks_add(int events, int root, const struct mount_table *mounts, mount_filter *filter,
-                    const void *context);
+/* Marks the mounts below `root` that have stored files and pass `filter`, which may be NULL. Those
+ * of /dev/shm count only with `shm`. A file server that does not answer within seconds stays
+ * unmarked. */
+void read_marks_add(int events, int root, const struct mount_table *mounts, bool shm,
+                    mount_filter *filter, const void *context);
 
 /* Whether a marked mount also reports the files that were open for writing. */
 bool read_marks_report_writes(const struct mount *mount);

@@ -193,7 +193,8 @@ static int run_recorder(int socket, void *context)
         find_watched_workload(&recorder, socket) < 0)
         return 1;
     recorder.record = read_record_new(recorder.root, &recorder.mounts);
-    read_marks_add(recorder.events, recorder.root, &recorder.mounts, plan->watches, plan->context);
+    read_marks_add(recorder.events, recorder.root, &recorder.mounts, plan->shm, plan->watches,
+                   plan->context);
     if (ipc_send(socket, "", 1, NULL, 0) == 0)
         record_until_end(&recorder, socket);
     return 0;
@@ -208,14 +209,15 @@ struct leaf recorder_start(const struct recorder_plan *plan)
     return leaf;
 }
 
-struct leaf recorder_start_for_workload(const char *state, const char *name)
+struct leaf recorder_start_for_workload(const char *state, const char *name, bool shm)
 {
     CLEANUP(free_ptr) char *given = workload_path(state, name, "");
     CLEANUP(free_ptr) char *directory = realpath(given, NULL);
 
     return recorder_start(&(struct recorder_plan){.directory = directory ? directory : given,
                                                   .name = RECORDER_SOCKET,
-                                                  .life = LEAF_OUTLIVES_PARENT});
+                                                  .life = LEAF_OUTLIVES_PARENT,
+                                                  .shm = shm});
 }
 
 void recorder_attach(int socket, pid_t pid, int earlier)

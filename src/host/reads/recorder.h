@@ -19,6 +19,7 @@ struct recorder_plan {
     const char *directory; /* absolute; it listens on the socket `name` there */
     const char *name;
     enum leaf_life life;
+    bool shm; /* it also records the files in /dev/shm */
     mount_filter *watches;
     const void *context;
 };
@@ -28,7 +29,7 @@ struct recorder_plan {
 struct leaf recorder_start(const struct recorder_plan *plan);
 
 /* The same for a workload of this machine. That recorder outlives the caller. */
-struct leaf recorder_start_for_workload(const char *state, const char *name);
+struct leaf recorder_start_for_workload(const char *state, const char *name, bool shm);
 
 /* Lets it watch the mount namespace of a process, and waits until it does. It may
  * be called from another pid namespace, with a pid of that. `earlier`: for a restored workload, the

@@ -75,7 +75,7 @@ static json_t *choose_names(const struct remap_request *request, char **names)
         CLEANUP(free_ptr) char *kept = NULL;
 
         if ((*name)[0] != '/' || !text_starts_with(path_name(*name), LINK_REMAP_PREFIX) ||
-            request->skips(*name, request->context))
+            (request->skip && text_starts_with(*name, request->skip)))
             continue;
         /* An existing name is preferred, because a new link stays among the user's files until the
          * snapshot is deleted. */

@@ -18,8 +18,7 @@
 struct remap_request {
     int images, snapshot; /* open directories: CRIU's images, the whole snapshot */
     const char *prefix;   /* path of the processes' root directory: "" or "/proc/PID/root" */
-    bool (*skips)(const char *path, const void *context); /* whether a name is left out */
-    const void *context;
+    const char *skip;     /* names below this path are skipped; NULL: none */
     const char *id, *version;
     const char *firewall; /* table to remove with the snapshot (base/proc/firewall.h), or NULL */
 };

@@ -1,5 +1,5 @@
 workload_lib = static_library('workload',
-  'gate-table.c', 'machine-shm.c', 'own-files.c', 'own-files-save.c', 'own-files-watch.c',
+  'gate-table.c', 'own-files.c', 'own-files-save.c', 'own-files-watch.c',
   'path-claims.c', 'path-holder.c', 'pod-processes.c', 'port-gate.c', 'private-view.c',
   'phases.c', 'start.c', 'stop.c', 'supervisor.c', 'supervisor-loop.c', 'supervisor-message.c',
   'supervisor-namespaces.c', 'supervisor-identity.c', 'user.c', 'watchdog.c',

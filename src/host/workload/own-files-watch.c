@@ -312,14 +312,12 @@ static void watch_private_mounts(struct own_files_watch *watch)
     }
 }
 
-/* The workload's /dev/shm is saved in another way. A folder that is there before the workload has
- * run is one of the machine (machine-shm.h). */
+/* The workload's /dev/shm is saved in another way. */
 static void watch_tmpdir(struct own_files_watch *watch, const char *tmpdir)
 {
     CLEANUP(free_ptr) char *path = tmpdir && tmpdir[0] == '/' ? realpath(tmpdir, NULL) : NULL;
 
-    if (!path || text_equal(path, "/") ||
-        (path_is_within(path, "/dev") && !text_starts_with(path, "/dev/shm/")))
+    if (!path || text_equal(path, "/") || path_is_within(path, "/dev"))
         return;
     watch_directory(watch, path);
     if (!path_is_within(path, "/tmp") && !path_is_within(path, "/var/tmp") &&
@@ -352,7 +350,8 @@ json_t *own_files_find_unwatched(const char *tmpdir)
     return watch.unwatched;
 }
 
-void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir)
+void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir,
+                           bool temporary_shm)
 {
     struct timespec now;
 
@@ -365,6 +364,8 @@ void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, c
         .since = (int64_t)now.tv_sec * 1000000000 + now.tv_nsec,
     };
     watch_temporary_directories(watch, tmpdir);
+    if (temporary_shm)
+        watch_directory(watch, "/dev/shm");
     if (json_array_size(paths) > 0)
         watch_private_mounts(watch);
     for (size_t i = 0; i < json_array_size(paths); i++) {

@@ -35,7 +35,8 @@ struct own_files_watch {
 
 /* Starts to watch, before the workload has a process. The arguments are those of struct
  * supervisor_plan. The watch lasts as long as this process. */
-void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir);
+void own_files_watch_start(struct own_files_watch *watch, const json_t *paths, const char *tmpdir,
+                           bool temporary_shm);
 
 /* Returns the temporary directories that a watch could not follow, as a new array of names. */
 json_t *own_files_find_unwatched(const char *tmpdir);

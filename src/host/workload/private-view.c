@@ -32,7 +32,7 @@ static bool is_hidden_name(const struct covered_directory *directory, const char
 }
 
 /* Returns NULL if there is no such file. A file server that doesn't answer must not block this. */
-static json_t *identify_entry(int directory, const char *name)
+static json_t *identify_entry(int directory, const char *name, bool *ret_is_directory)
 {
     struct statx st;
 
@@ -40,7 +40,14 @@ static json_t *identify_entry(int directory, const char *name)
               AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC,
               STATX_TYPE | STATX_INO, &st) < 0)
         return NULL;
+    *ret_is_directory = S_ISDIR(st.stx_mode);
     return json_sprintf("%u:%u:%llu", st.stx_dev_major, st.stx_dev_minor, st.stx_ino);
+}
+
+static void remove_mount_point(const struct covered_directory *directory, const char *name)
+{
+    if (unlinkat(directory->cover, name, 0) < 0 && errno == EISDIR)
+        (void)unlinkat(directory->cover, name, AT_REMOVEDIR);
 }
 
 static void unmount_entry(struct private_view *view, struct covered_directory *directory,
@@ -51,7 +58,7 @@ static void unmount_entry(struct private_view *view, struct covered_directory *d
     /* Several mounts can be on top of each other. */
     while (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
     }
-    mount_point_remove(directory->cover, name);
+    remove_mount_point(directory, name);
     (void)json_object_del(directory->mounted, name);
     view->mounts--;
 }
@@ -61,13 +68,29 @@ static int mount_entry(struct private_view *view, struct covered_directory *dire
                        const char *name)
 {
     CLEANUP(close_fd)
-    int tree = view->mounts < PRIVATE_VIEW_MOUNTS_MAXIMUM
-                   ? mount_entry_of(directory->real, name, directory->cover)
-                   : -EMLINK;
+    int tree = (int)syscall(SYS_open_tree, directory->real, name,
+                            OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE |
+                                AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT);
+    bool is_directory = false;
+    json_auto_t *identity = tree < 0 ? NULL : identify_entry(tree, "", &is_directory);
+    int r;
 
-    if (tree < 0)
-        return tree == -ENOENT ? 0 : tree;
-    (void)json_object_set_new_nocheck(directory->mounted, name, identify_entry(tree, ""));
+    if (!identity)
+        return errno == ENOENT || errno == EACCES || errno == EINVAL || errno == ENOTCONN ? 0
+                                                                                          : -errno;
+    if (view->mounts >= PRIVATE_VIEW_MOUNTS_MAXIMUM)
+        return -EMLINK;
+    /* The mount point of a file is a link that leads nowhere. So the workload never finds an empty
+     * file there. */
+    if (is_directory ? mkdirat(directory->cover, name, 0555) < 0
+                     : symlinkat("/proc/0/0", directory->cover, name) < 0)
+        return errno == EEXIST ? 0 : -errno;
+    if (syscall(SYS_move_mount, tree, "", directory->cover, name, MOVE_MOUNT_F_EMPTY_PATH) < 0) {
+        r = errno == ENOENT || errno == EINVAL || errno == ELOOP ? 0 : -errno;
+        remove_mount_point(directory, name);
+        return r;
+    }
+    (void)json_object_set_nocheck(directory->mounted, name, identity);
     view->mounts++;
     return 0;
 }
@@ -77,7 +100,8 @@ static int update_entry(struct private_view *view, struct covered_directory *dir
 {
     const json_t *mounted = json_object_get(directory->mounted, name);
     CLEANUP(free_ptr) char *path = path_join(directory->path, name);
-    json_auto_t *real = mounted ? identify_entry(directory->real, name) : NULL;
+    bool is_directory;
+    json_auto_t *real = mounted ? identify_entry(directory->real, name, &is_directory) : NULL;
 
     if (is_hidden_name(directory, name) || json_equal(mounted, real))
         return 0;
@@ -385,7 +409,7 @@ static int save_cover(const struct covered_directory *covered, int directory, co
     }
     json_object_foreach(covered->mounted, mounted, identity)
     {
-        mount_point_remove(covered->cover, mounted);
+        remove_mount_point(covered, mounted);
     }
     if (name_list_read(covered->cover, &list) == 0 && list.count == 0)
         return 0;

@@ -22,7 +22,6 @@
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
 #include "host/reads/recorder.h"
-#include "host/workload/machine-shm.h"
 
 static const char *const stdio_names[] = {
     [STDIO_LOG] = "log", [STDIO_PTY] = "pty", [STDIO_INHERIT] = "inherit"};
@@ -438,18 +437,6 @@ static const char *find_tmpdir(const struct workload_request *request)
     return value;
 }
 
-static json_t *choose_machine_shm(const struct workload_request *request)
-{
-    json_t *paths = json_object();
-
-    if (request->private_shm && request->shows_machine_shm) {
-        machine_shm_choose(paths, request->command);
-        machine_shm_choose(paths, request->environment);
-        machine_shm_choose(paths, (const char *const *)environ);
-    }
-    return paths;
-}
-
 static int start_and_record(struct command *command, int directory, int lock,
                             struct workload *workload, struct supervisor *supervisor,
                             struct error *error)
@@ -458,18 +445,17 @@ static int start_and_record(struct command *command, int directory, int lock,
     CLEANUP(free_ptr) char *log_path = workload_path(request->state, request->name, "log");
     CLEANUP(close_fd) int root_process = -1, gpu_library = -1;
     CLEANUP(leaf_abandon) struct leaf recorder = LEAF_INIT;
-    json_auto_t *machine_shm = choose_machine_shm(request);
     struct supervisor_begun begun = {.root = -1, .main = -1};
     struct supervisor_plan plan = {
         .mode = request->mode,
         .private_shm = request->private_shm,
-        .machine_shm = machine_shm,
         .own_ipc = request->own_ipc,
         .stdio = request->stdio,
         .log_path = log_path,
         .directory = directory,
         .lock = lock,
         .tmpdir = find_tmpdir(request),
+        .temporary_shm = request->temporary_shm,
         .recorder = &command->recorder,
         .owner = request->owner,
         .begin = begin_command,
@@ -486,7 +472,8 @@ static int start_and_record(struct command *command, int directory, int lock,
     if (r == 0)
         r = fault_point("run-start", error);
     if (r == 0 && request->mode == WORKLOAD_OWN_PIDS)
-        recorder = recorder_start_for_workload(request->state, request->name);
+        recorder =
+            recorder_start_for_workload(request->state, request->name, !request->private_shm);
     command->recorder = recorder.socket;
     if (r == 0)
         r = supervisor_start(&plan, supervisor, &begun, error);

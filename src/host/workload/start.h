@@ -21,7 +21,7 @@ struct workload_request {
     enum workload_mode mode;
     enum stdio_kind stdio;
     bool private_shm;
-    bool shows_machine_shm; /* with `private_shm`: it finds models there (machine-shm.h) */
+    bool temporary_shm; /* without it: what it creates in /dev/shm are own files (own-files.h) */
     bool own_ipc;
     bool preload_gpu_library; /* so that its device memory can be saved by the direct path */
     /* io_uring is disabled otherwise: CRIU can't save a process that uses it */

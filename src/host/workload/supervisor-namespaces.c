@@ -20,8 +20,6 @@
 #include "base/basic/mount.h"
 #include "base/basic/text.h"
 #include "base/proc/mounts.h"
-#include "host/workload/machine-shm.h"
-#include "host/workload/own-files.h"
 #include "host/workload/private-view.h"
 #include "host/workload/supervisor-identity.h"
 
@@ -64,20 +62,14 @@ int supervisor_make_shm(struct error *error)
 static int mount_private_shm(const struct supervisor_plan *plan, struct error *error)
 {
     CLEANUP(close_fd) int empty = plan->shm ? -1 : supervisor_make_shm(error);
-    CLEANUP(close_fd) int machine = open("/dev/shm", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    CLEANUP(free_ptr) char *current = getcwd(NULL, 0);
-    int r, shm = plan->shm ? *plan->shm : empty;
+    int shm = plan->shm ? *plan->shm : empty;
 
     if (shm < 0)
         return shm;
     if (syscall(SYS_move_mount, shm, "", AT_FDCWD, "/dev/shm",
                 MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS) < 0)
         return error_set(error, "namespace-setup", errno, "Can't mount a tmpfs on /dev/shm");
-    r = machine_shm_mount(machine, shm, plan->machine_shm, error);
-    /* The working directory is still on the covered mount, where no read would be recorded. */
-    if (r == 0 && current && own_files_contain(plan->machine_shm, current) && chdir(current) < 0)
-        return error_set(error, "namespace-setup", errno, "Can't enter %s", current);
-    return r;
+    return 0;
 }
 
 /* Copies a program into the workload's own tmpfs. It becomes part of every snapshot, so it must not

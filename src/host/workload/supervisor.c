@@ -120,7 +120,7 @@ static int begin_workload(const struct supervisor_plan *plan, struct supervisor_
     int r = supervisor_prepare_namespaces(plan, error);
 
     if (r == 0 && plan->mode == WORKLOAD_OWN_PIDS)
-        own_files_watch_start(&loop->files, plan->own_files, plan->tmpdir);
+        own_files_watch_start(&loop->files, plan->own_files, plan->tmpdir, plan->temporary_shm);
     if (r == 0)
         r = prepare_stdio(plan, &stdio, loop, error);
     if (r == 0)

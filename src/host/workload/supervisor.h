@@ -61,12 +61,12 @@ struct private_view;
 
 struct supervisor_plan {
     enum workload_mode mode;
-    bool private_shm;    /* own /dev/shm (only WORKLOAD_OWN_PIDS) */
-    const int *shm;      /* its mount, from supervisor_make_shm(); NULL: an empty one */
-    json_t *machine_shm; /* set of paths that are mounted into it (machine-shm.h), or NULL */
-    bool own_ipc;        /* own System V IPC and POSIX message queues (only WORKLOAD_OWN_PIDS) */
-    bool own_network;    /* a network namespace with only a loopback device */
-    bool identity;       /* files for the identity of a copy (only WORKLOAD_OWN_PIDS) */
+    bool private_shm;   /* own /dev/shm (only WORKLOAD_OWN_PIDS) */
+    bool temporary_shm; /* without it: the machine's is watched for own files, like /tmp */
+    const int *shm;     /* its mount, from supervisor_make_shm(); NULL: an empty one */
+    bool own_ipc;       /* own System V IPC and POSIX message queues (only WORKLOAD_OWN_PIDS) */
+    bool own_network;   /* a network namespace with only a loopback device */
+    bool identity;      /* files for the identity of a copy (only WORKLOAD_OWN_PIDS) */
     enum stdio_kind stdio;
     unsigned terminal;    /* STDIO_PTY: minimum for the number of the terminal */
     bool needs_pipe;      /* create a pipe whose contents go to the log, for `begin` */

@@ -50,7 +50,6 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .rehearsal = request->rehearse != NULL,
         .compression = capture_shard_compression(request),
         .private_shm = source->container || capture_source_has_private_shm(source),
-        .machine_shm = source->machine_shm,
         .contained = source->container != NULL,
         .container_mounts = source->container ? &source->container->view.mounts : NULL,
         .container_files = source->container ? &source->container->no_upper : NULL,

@@ -17,8 +17,6 @@
 #include "host/state/attributes.h"
 #include "host/state/remap.h"
 #include "host/state/shared-memory.h"
-#include "host/workload/machine-shm.h"
-#include "host/workload/own-files.h"
 #include "host/workload/supervisor.h"
 #include "operations/capture/container.h"
 
@@ -36,19 +34,11 @@ static int save_shared_memory(struct capture *capture, struct error *error)
 
     if (directory < 0)
         return error_set(error, "shm-save", errno, "Can't open %s", path);
-    if (json_object_size(capture->source.machine_shm) > 0)
-        (void)json_object_set_new(capture->extra_state.members, MACHINE_SHM_MEMBER,
-                                  own_files_sort(capture->source.machine_shm));
     return shared_memory_save(directory, snapshot_writer_directory(capture->snapshot.writer),
                               &large, error);
 }
 
-static bool is_saved_with_shm(const char *path, const void *source)
-{
-    return capture_source_is_in_private_shm(source, path);
-}
-
-static int save_deleted_files(struct capture *capture, struct error *error)
+static int save_deleted_files(struct capture *capture, bool private_shm, struct error *error)
 {
     const struct capture_snapshot *snapshot = &capture->snapshot;
     pid_t namespace_pid = capture->source.namespace_pid;
@@ -58,8 +48,7 @@ static int save_deleted_files(struct capture *capture, struct error *error)
         .images = snapshot->images,
         .snapshot = snapshot_writer_directory(snapshot->writer),
         .prefix = prefix,
-        .skips = is_saved_with_shm,
-        .context = &capture->source,
+        .skip = private_shm ? "/dev/shm/" : NULL,
         .id = snapshot_writer_id(snapshot->writer),
         .version = snapshot_writer_version(snapshot->writer),
         .firewall = capture->extra_state.firewall,
@@ -128,7 +117,7 @@ static int save_workload_extra_state(struct capture *capture, struct error *erro
     const struct capture_source *source = &capture->source;
     bool private_shm = capture_source_has_private_shm(source);
     /* This comes first: capture_save_files() needs the names that are chosen here. */
-    int r = save_deleted_files(capture, error);
+    int r = save_deleted_files(capture, private_shm, error);
 
     if (r == 0)
         r = capture_save_files(capture, error);

@@ -33,7 +33,7 @@ static bool is_saved(const char *path, const void *context)
         return true;
     if (capture->source.container)
         return capture_container_saves(capture, path);
-    return capture_source_is_in_private_shm(&capture->source, path);
+    return capture_source_has_private_shm(&capture->source) && text_starts_with(path, "/dev/shm/");
 }
 
 struct file_identities_request capture_describe_files(const struct capture *capture, int root,

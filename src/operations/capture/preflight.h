@@ -40,9 +40,8 @@ struct preflight_request {
     json_t *hub_connections; /* gains the inodes of idle connections to it, and of ended ones */
     uint64_t ghost_limit; /* maximum size of a deleted file in bytes; 0: CRIU's default of 1 MiB */
     enum compression compression;
-    bool rehearsal;            /* a rehearsal needs the memory of the tree a second time */
-    bool private_shm;          /* the tree has its own /dev/shm, which is saved with the snapshot */
-    const json_t *machine_shm; /* except for this set (host/workload/machine-shm.h); or NULL */
+    bool rehearsal;   /* a rehearsal needs the memory of the tree a second time */
+    bool private_shm; /* the tree has its own /dev/shm, which is saved with the snapshot */
     /* the tree is a container, and CRIU works with the changes of src/host/criu/inside */
     bool contained;
     const struct mount_table *container_mounts; /* from its view; NULL: not a container */

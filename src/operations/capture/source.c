@@ -20,8 +20,6 @@
 #include "base/proc/ending.h"
 #include "host/records/suspensions.h"
 #include "host/state/resources.h"
-#include "host/workload/machine-shm.h"
-#include "host/workload/own-files.h"
 #include "operations/capture/container.h"
 #include "operations/capture/file-servers.h"
 #include "operations/capture/steps.h"
@@ -134,12 +132,6 @@ bool capture_source_has_private_shm(const struct capture_source *source)
     return source->workload && source->namespace_pid && source->workload->private_shm;
 }
 
-bool capture_source_is_in_private_shm(const struct capture_source *source, const char *path)
-{
-    return capture_source_has_private_shm(source) && text_starts_with(path, "/dev/shm/") &&
-           !own_files_contain(source->machine_shm, path);
-}
-
 char *capture_source_default_id(const struct capture_source *source)
 {
     char *id;
@@ -195,8 +187,6 @@ int capture_source_read(const struct capture_request *request, struct capture_so
                           : source_check_left_behind(source, error);
     if (r < 0)
         return r;
-    if (capture_source_has_private_shm(source) && !source->machine_shm)
-        source->machine_shm = machine_shm_find_mounted(source->namespace_pid);
     return connections_read(source, &source->connections, error);
 }
 
@@ -308,7 +298,6 @@ int capture_source_wait_for_end(const struct capture_source *source, struct erro
 
 void capture_source_done(struct capture_source *source)
 {
-    json_decref(STEAL_PTR(source->machine_shm));
     if (source->workload)
         workload_done(source->workload);
     free(source->workload);

@@ -26,7 +26,6 @@ struct capture_source {
     int lock;                  /* descriptor that locks the tree against other captures */
     struct workload *workload; /* workload that `run` or `restore` has started here, or NULL */
     struct capture_container *container; /* NULL if the source is not a container */
-    json_t *machine_shm; /* with its own /dev/shm: the set of host/workload/machine-shm.h */
     struct process_tree tree;
     struct connections connections;
 };
@@ -76,9 +75,6 @@ bool capture_source_runs(const struct capture_source *source);
 /* Returns whether the source is a workload with its own /dev/shm, which is saved with the
  * snapshot. */
 bool capture_source_has_private_shm(const struct capture_source *source);
-
-/* Returns whether the path is in that /dev/shm, and not in what the machine's adds to it. */
-bool capture_source_is_in_private_shm(const struct capture_source *source, const char *path);
 
 /* Returns the default id of a snapshot: the name of the workload, or one made from the command. The
  * caller frees it. */

@@ -65,7 +65,6 @@ struct restore_request {
     bool own_network;
     bool any_files;     /* restore even if files that the processes had open have changed since */
     bool append_output; /* the same for output files, at whose end the processes continue */
-    bool shows_machine_shm; /* also entries that its source lacked (host/workload/machine-shm.h) */
     const struct supervisor_owner *owner; /* or NULL */
 };
 

@@ -19,8 +19,6 @@
 #include "host/records/connections.h"
 #include "host/state/remap.h"
 #include "host/state/shared-memory.h"
-#include "host/workload/machine-shm.h"
-#include "host/workload/own-files.h"
 #include "host/workload/start.h"
 #include "operations/restore/rehearsal.h"
 #include "operations/restore/tree.h"
@@ -45,8 +43,7 @@ static bool is_file_of_machine(const char *path, const void *context)
 
     if (restore->own.view && temporary_files_find(&restore->own, path))
         return false;
-    return !has_own_shm(restore) || !text_starts_with(path, "/dev/shm/") ||
-           own_files_contain(restore->machine_shm, path);
+    return !has_own_shm(restore) || !text_starts_with(path, "/dev/shm/");
 }
 
 /* Checks what a rehearsal needs, too. */
@@ -58,7 +55,6 @@ static int check_machine(struct restore *common, struct error *error)
     if (restore->request->own_network && json_array_size(common->group_record.connections) > 0)
         return error_set(error, "group-mismatch", 0,
                          "A member with a network of its own can't reach the others");
-    restore->machine_shm = machine_shm_read_saved(snapshot_manifest(common->snapshot));
     restore->own.marker = restore->request->marker;
     restore->mode = choose_mode(restore->request, common->saved);
     common->present = (struct restore_present_files){restore->machine, is_file_of_machine, restore};
@@ -178,7 +174,6 @@ static int open_workload_files(struct tree_restore *restore, struct error *error
 static int load_shared_memory(struct tree_restore *restore, struct error *error)
 {
     const struct restore *common = &restore->common;
-    int r;
 
     if (!common->saved->private_shm || !shared_memory_is_saved(common->snapshot))
         return 0;
@@ -186,10 +181,8 @@ static int load_shared_memory(struct tree_restore *restore, struct error *error)
         return error_set(error, "shm-load", 0,
                          "A workload with files in its own /dev/shm needs `--pids new`");
     restore->shm = supervisor_make_shm(error);
-    r = restore->shm < 0 ? restore->shm : shared_memory_load(common->snapshot, restore->shm, error);
-    if (r == 0)
-        machine_shm_remove_points(restore->shm, restore->machine_shm);
-    return r;
+    return restore->shm < 0 ? restore->shm
+                            : shared_memory_load(common->snapshot, restore->shm, error);
 }
 
 /* Earlier releases have created these files with the umask of their caller, and the log may be
@@ -310,7 +303,6 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
         .mode = restore->mode,
         .private_shm = has_own_shm(restore),
         .shm = restore->shm >= 0 ? &restore->shm : NULL,
-        .machine_shm = restore->machine_shm,
         .own_network = restore->request->own_network,
         .identity = true,
         .stdio = saved->needs_terminal ? STDIO_PTY : STDIO_LOG,
@@ -337,12 +329,11 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
     r = fault_point("restore-supervisor", error);
     if (r < 0)
         return r;
-    if (restore->request->shows_machine_shm)
-        machine_shm_choose(restore->machine_shm, NULL);
     if (restore->own.view && has_own_shm(restore))
         forget_shm_directories(common->directories);
     if (common->reads.fd >= 0 && restore->mode == WORKLOAD_OWN_PIDS)
-        restore->recorder = recorder_start_for_workload(options->state, restore->name);
+        restore->recorder =
+            recorder_start_for_workload(options->state, restore->name, !has_own_shm(restore));
     r = supervisor_start(&supervisor, &restore->supervisor, &begun, error);
     /* The other side has inherited these. With copies here, they would stay open if it dies. */
     close_fd(&restore->criu_sender);
@@ -520,7 +511,6 @@ static void tree_restore_done(struct tree_restore *restore)
     close_fd(&restore->root_process);
     close_fd(&restore->gpu_library);
     close_fd(&restore->shm);
-    json_decref(restore->machine_shm);
     close_fd(&restore->criu_sender);
     free(restore->name);
     free(restore->connections);

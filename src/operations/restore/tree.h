@@ -23,7 +23,6 @@ struct tree_restore {
     /* Programs of the supervisor from the snapshot; -1: not needed. */
     int root_process, gpu_library;
     int shm;              /* filled tmpfs for its own /dev/shm; -1: it gets none, or an empty one */
-    json_t *machine_shm;  /* set of the paths that are mounted into it */
     int criu_sender;      /* CRIU sends its own socket through this one */
     struct leaf recorder; /* host/reads/recorder.h */
     struct leaf port_keeper; /* keeps ports and names until CRIU has bound them */

@@ -34,8 +34,6 @@ int launch_workload(const struct invocation *invocation, const struct workload_r
     struct workload_request named = *request;
     int r = 0;
 
-    /* The flag stands in for a plain start, which would find these files. */
-    named.shows_machine_shm = option_flag(invocation, "auto");
     /* A new workload could get the process id of one that was suspended and has ended since. */
     suspensions_forget_ended(invocation->root);
     /* Without --name, another command may take the same free name first. */

@@ -154,12 +154,6 @@ static char *plain_path(const char *path)
     return plain;
 }
 
-static bool is_in_private_shm(const struct preflight_request *request, const char *path)
-{
-    return request->private_shm && text_starts_with(path, "/dev/shm/") &&
-           !own_files_contain(request->machine_shm, path);
-}
-
 /* Handles a file with a deleted name and another hard link. CRIU creates a link link_remap.N beside
  * the deleted name. */
 static void check_linked(struct inspection *inspection, const struct inspected *inspected,
@@ -168,7 +162,7 @@ static void check_linked(struct inspection *inspection, const struct inspected *
     CLEANUP(free_ptr) char *path = plain_path(file->path);
     CLEANUP(free_ptr) char *text = text_to_utf8(path);
 
-    if (is_in_private_shm(inspection->request, path))
+    if (inspection->request->private_shm && text_starts_with(path, "/dev/shm/"))
         return;
     if (!inspection->request->contained && !text_equal(path, text))
         finding_add(inspection, "deleted-name-bytes", PREFLIGHT_REFUSE, inspected->process, NULL,
@@ -208,7 +202,7 @@ static bool is_saved_with_tree(const struct inspection *inspection, const char *
     if (inspection->request->contained)
         return !holder || !holder->empty_dir;
     return text_starts_with(path, SUPERVISOR_DIRECTORY "/") ||
-           is_in_private_shm(inspection->request, path);
+           (inspection->request->private_shm && text_starts_with(path, "/dev/shm/"));
 }
 
 /* Adds a path to a set. Several processes may have a file open; one finding is enough. */

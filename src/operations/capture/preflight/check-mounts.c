@@ -107,17 +107,6 @@ static bool is_entry_of_machine(const struct mount_table *table, const struct mo
     return true;
 }
 
-/* The machine may have renamed or removed such an entry (host/workload/machine-shm.h), which
- * changes the root of its mount. */
-static bool is_from_machine_shm(const struct mount_table *before, const struct mount *mount)
-{
-    const struct mount *old =
-        text_starts_with(mount->point, "/dev/shm/") ? mount_table_find(before, mount->id) : NULL;
-
-    return old && old->device == mount->device && text_equal(old->point, mount->point) &&
-           text_equal(old->options, mount->options);
-}
-
 static void refuse_changed_mount(struct inspection *inspection, const struct mount *old,
                                  const struct mount *mount)
 {
@@ -205,7 +194,7 @@ static bool compare_mounts(struct inspection *inspection, bool report,
         const struct mount *mount = &now->mounts[i];
         const struct mount *old;
 
-        if (is_entry_of_machine(now, mount, &cover) || is_from_machine_shm(before, mount))
+        if (is_entry_of_machine(now, mount, &cover))
             continue;
         old = i < first ? find_mount_by_id(before, mount) : NULL;
         if (has_equal_mount(before, mount) || is_from_machine(machine, now, old, mount))

@@ -153,9 +153,12 @@ static json_t *describe_template(const struct auto_request *request)
     add_digest(parts, "the profile",
                json_build("[sO?]", request->engine.name, request->engine.profile));
     add_digest(parts, "the options of run",
-               json_build("[bbbbb]", (int)workload->private_shm, (int)workload->own_ipc,
-                          (int)workload->preload_gpu_library, (int)workload->allow_io_uring,
+               json_build("[bbbbb]", (int)(workload->private_shm || workload->temporary_shm),
+                          (int)workload->own_ipc, (int)workload->preload_gpu_library,
+                          (int)workload->allow_io_uring,
                           (int)option_flag(request->invocation, "detach")));
+    if (workload->temporary_shm)
+        add_digest(parts, "whether /dev/shm has a folder or a model", json_true());
     add_variable_digests(parts, request->environment); /* last, for parts_compare() */
     return parts;
 }

@@ -65,7 +65,6 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
         .name = option_text(invocation, "name"),
         /* The source has continued, and written more to the logs that it had open. */
         .append_output = true,
-        .shows_machine_shm = true,
         .owner = work->owner};
     CLEANUP(restore_result_done) struct restore_result result = {0};
     CLEANUP(supervisor_done) struct supervisor supervisor = SUPERVISOR_INIT;

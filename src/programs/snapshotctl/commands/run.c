@@ -11,6 +11,7 @@
 #include "host/gpu/driver/driver.h"
 #include "host/workload/start.h"
 #include "programs/snapshotctl/attach.h"
+#include "programs/snapshotctl/auto/machine-shm.h"
 #include "programs/snapshotctl/auto/run.h"
 #include "programs/snapshotctl/engine-choice.h"
 #include "programs/snapshotctl/invocation.h"
@@ -235,6 +236,10 @@ int command_run(const struct invocation *invocation, struct error *error)
     /* These need the mount and IPC namespaces that come with the pid namespace. */
     if (request.mode == WORKLOAD_HOST_PIDS)
         request.private_shm = request.own_ipc = false;
+    if (is_automatic && request.private_shm && machine_shm_may_have_model(&request)) {
+        request.private_shm = false;
+        request.temporary_shm = true;
+    }
     return is_automatic ? run_automatically(invocation, &request, &engine, &obstacle, error)
                         : run_plainly(invocation, &request, error);
 }
