@@ -54,7 +54,9 @@ def test_upgrade(bench):
     # in a store of its own: there, the mark that it is writing stays, and delays the removal of packs.
     bench = store_bench.Bench(cluster, bench.kind, bench.server)
     bench.prefix += "-upgrade"
-    bench.install(features={"auto": {"enabled": True}, "operator": {"enabled": True}, "daemonset": {}}, chart=old.chart,
+    # On these nodes, agents up to 0.5.0 find the changed files of containers only with runtime.storageDir.
+    bench.install(features={"auto": {"enabled": True}, "operator": {"enabled": True}, "daemonset": {},
+                            "runtime": {"storageDir": "/var/lib/containerd"}}, chart=old.chart,
                   variables={"TEST_CLUSTER": cluster.title, "STASIS_FAULT": "capture-published:stop"})
     wait_until(lambda: webhook.is_prepared(cluster), "the webhook of the release")
     apply(cluster, with_label(server(cluster, "before", "n1")))
