@@ -254,6 +254,18 @@ def test_a_missing_capability_is_named(machine, capability):
                    before=["setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}"])
 
 
+def test_a_snapshot_with_more_capabilities_is_replaced(machine):
+    fewer = ["setpriv", "--bounding-set=-sys_boot", "--inh-caps=-sys_boot"]
+    expect_saved(machine, vllm())
+    expect_saved(machine, vllm(), why="[own-privileges]", before=fewer)
+    expect_restored(machine, vllm(), before=fewer)
+
+
+def test_a_copy_does_not_keep_no_new_privileges(machine):
+    expect_saved(machine, vllm(), before=["setpriv", "--no-new-privs"])
+    expect_saved(machine, vllm(), why="differs in NoNewPrivileges")
+
+
 @pytest.mark.parametrize("options", [[], ["--detach"]], ids=["attached", "detached"])
 def test_a_seccomp_filter_is_named(machine, options):
     run("cc", "-o", machine.folder / "filtered", SOURCE / "tests/gpu/without-io-uring.c")

@@ -14,6 +14,7 @@
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 #include "data/store/store.h"
+#include "host/criu/images/credentials.h"
 #include "host/criu/images/renewed.h"
 #include "host/reads/recorder.h"
 #include "host/records/connections.h"
@@ -46,6 +47,17 @@ static bool is_file_of_machine(const char *path, const void *context)
     return !has_own_shm(restore) || !text_starts_with(path, "/dev/shm/");
 }
 
+/* A copy just gets a smaller bounding set if this process has one. */
+static int check_saved_capabilities(const struct restore *common, struct error *error)
+{
+    CLEANUP(criu_threads_done) struct criu_threads all = CRIU_THREADS_INIT;
+
+    /* CRIU decides about images that this can't read. */
+    return criu_threads_read(common->images, &all, NULL) < 0
+               ? 0
+               : criu_threads_check_capabilities(&all, false, error);
+}
+
 /* Checks what a rehearsal needs, too. */
 static int check_machine(struct restore *common, struct error *error)
 {
@@ -59,6 +71,8 @@ static int check_machine(struct restore *common, struct error *error)
     restore->mode = choose_mode(restore->request, common->saved);
     common->present = (struct restore_present_files){restore->machine, is_file_of_machine, restore};
     r = restore_check_processor(common, error);
+    if (r == 0)
+        r = check_saved_capabilities(common, error);
     if (r == 0)
         r = restore_open_models(common, -1, error);
     if (r == 0)

@@ -2,11 +2,13 @@
 #include "host/criu/images/credentials.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/seccomp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/basic/array.h"
 #include "base/basic/cleanup.h"
@@ -223,6 +225,31 @@ int criu_threads_read(int directory, struct criu_threads *ret, struct error *err
     }
     *ret = all;
     return 0;
+}
+
+int criu_threads_check_capabilities(const struct criu_threads *all, bool with_bounding,
+                                    struct error *error)
+{
+    CLEANUP(credentials_done) struct credentials own = CREDENTIALS_INIT;
+    CLEANUP(close_fd) int self = open("/proc/self", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(free_ptr) char *names = NULL;
+    uint64_t wanted = 0;
+    int r = credentials_read_at(self, getpid(), &own, error);
+
+    if (r < 0)
+        return r;
+    for (size_t i = 0; i < all->count; i++)
+        wanted |=
+            all->threads[i].credentials.capabilities[CAPABILITIES_PERMITTED] |
+            (with_bounding ? all->threads[i].credentials.capabilities[CAPABILITIES_BOUNDING] : 0);
+    /* CRIU can only give capabilities that it has, and would otherwise never finish. */
+    wanted &= ~own.capabilities[CAPABILITIES_EFFECTIVE];
+    if (!wanted)
+        return 0;
+    names = capability_names(wanted);
+    return error_set(error, "own-privileges", EPERM,
+                     "The snapshot's processes have capabilities that this program lacks: %s",
+                     names);
 }
 
 bool criu_threads_may_read(const struct criu_threads *all, uint32_t user, uint32_t group,

@@ -47,6 +47,11 @@ struct criu_threads {
 int criu_threads_read(int directory, struct criu_threads *ret, struct error *error);
 void criu_threads_done(struct criu_threads *threads);
 
+/* Checks that this process has the permitted capabilities of all threads, and with `with_bounding`
+ * those of their bounding sets. Error: "own-privileges". */
+int criu_threads_check_capabilities(const struct criu_threads *all, bool with_bounding,
+                                    struct error *error);
+
 /* Whether any of the threads could read a file, or list a directory, with this owner, group and
  * mode. The ids are those of the snapshot's user namespace. */
 bool criu_threads_may_read(const struct criu_threads *all, uint32_t user, uint32_t group,

@@ -140,30 +140,6 @@ static int check_thread(const struct container_restore *restore, const struct cr
     return r < 0 ? r : check_filters(authority, all, main, thread, who, error);
 }
 
-/* Checks that this program has all capabilities that the processes need. */
-static int check_own_capabilities(const struct criu_threads *all, struct error *error)
-{
-    CLEANUP(credentials_done) struct credentials own = CREDENTIALS_INIT;
-    CLEANUP(close_fd) int self = open("/proc/self", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    CLEANUP(free_ptr) char *names = NULL;
-    uint64_t wanted = 0;
-    int r = credentials_read_at(self, getpid(), &own, error);
-
-    if (r < 0)
-        return r;
-    for (size_t i = 0; i < all->count; i++)
-        wanted |= all->threads[i].credentials.capabilities[CAPABILITIES_PERMITTED] |
-                  all->threads[i].credentials.capabilities[CAPABILITIES_BOUNDING];
-    /* CRIU can only give capabilities that it has, and would otherwise never finish. */
-    wanted &= ~own.capabilities[CAPABILITIES_EFFECTIVE];
-    if (!wanted)
-        return 0;
-    names = capability_names(wanted);
-    return error_set(error, "own-privileges", EPERM,
-                     "The snapshot's processes have capabilities that this program lacks: %s",
-                     names);
-}
-
 /* Checks the deleted files of the snapshot: a process that has one open can still execute it. */
 static int check_deleted_files(const struct container_restore *restore, struct error *error)
 {
@@ -235,7 +211,7 @@ int target_check_images(struct container_restore *restore, struct error *error)
         r = criu_images_check_settings(images, error);
     if (r == 0)
         r = check_deleted_files(restore, error);
-    return r < 0 ? r : check_own_capabilities(&all, error);
+    return r < 0 ? r : criu_threads_check_capabilities(&all, true, error);
 }
 
 static int check_live_thread(const struct container_restore *restore, int process, pid_t pid,

@@ -206,7 +206,7 @@ bool history_note_failed_restore(struct history *history, uint64_t version,
 {
     if (version > 0 && version != history->version)
         history_set_version(history, version);
-    if (is_outdated_snapshot(failure->code)) {
+    if (is_outdated_snapshot(failure->code) || error_is(failure, "own-privileges")) {
         /* The pause counts from the save. So it delays nothing if a file changes every day. */
         if (history->version > 0 && !history->restored && !history->outdated)
             history_back_off(history, failure, NULL, history->saved ? history->saved : now);

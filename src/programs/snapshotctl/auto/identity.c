@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -157,6 +158,9 @@ static json_t *describe_template(const struct auto_request *request)
                           (int)workload->own_ipc, (int)workload->preload_gpu_library,
                           (int)workload->allow_io_uring,
                           (int)option_flag(request->invocation, "detach")));
+    /* A copy can't get rid of it. */
+    if (prctl(PR_GET_NO_NEW_PRIVS, 0UL, 0UL, 0UL, 0UL) > 0)
+        add_digest(parts, "NoNewPrivileges", json_true());
     if (workload->temporary_shm)
         add_digest(parts, "whether /dev/shm has a folder or a model", json_true());
     add_variable_digests(parts, request->environment); /* last, for parts_compare() */
