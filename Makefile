@@ -17,7 +17,7 @@ test: ## a story of each feature, units and simulations with sanitizers, and lin
 test-long: ## depth: faults and variants, more sanitizers, the analyzer, packages, fuzzing, the virtual machine
 	@tools/test --long
 
-test-vm: build ## test with AppArmor, SELinux and cgroup v2 in a virtual machine (as root)
+test-vm: build ## test containers under AppArmor and SELinux in a virtual machine (as root)
 	@tests/vm/enforcing
 	@tests/vm/run
 

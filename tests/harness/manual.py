@@ -71,14 +71,15 @@ def expect_output(example, printed):
 class Session:
     """Examples that have run in one shell, in the top folder of the source. Each of them has to succeed, and to
     print what its page shows. `adapt` puts the names of the test into a command. The script and all temporary files
-    are in `folder`."""
+    are in `folder`. `shell` runs that script on another machine instead."""
 
-    def __init__(self, examples, folder, timeout, adapt=str):
+    def __init__(self, examples, folder, timeout, adapt=str, shell=None):
         commands = [adapt(example.command) for example in examples]
         script = folder / "pasted"
         script.write_text("".join(f"echo '{SEPARATOR}'\n{command}\n" for command in commands))
-        done = run("env", f"TMPDIR={folder}", "bash", "-ec", "exec 2>&1; set -o pipefail; . \"$0\"", script,
-                   cwd=SOURCE, check=False, timeout=timeout)
+        done = shell(script) if shell else run(
+            "env", f"TMPDIR={folder}", "bash", "-ec", "exec 2>&1; set -o pipefail; . \"$0\"", script,
+            cwd=SOURCE, check=False, timeout=timeout)
         self.steps = list(zip(commands, done.stdout.split(f"{SEPARATOR}\n")[1:]))
         check(done.returncode == 0, f"expected status 0, seen {done.returncode} at the end of:\n{self}")
         for example, (_, printed) in zip(examples, self.steps):

@@ -1,3 +1,9 @@
 # For tests/vm/run. Static, because the containers there have no C library.
 executable('vm-workload', 'workload.c', link_args: '-static', dependencies: dependency('threads'),
   override_options: ['b_sanitize=none', 'b_coverage=false', 'b_pie=false'])
+
+suites += {
+  'vm/archive': {'suite': 'server', 'only_long': true, 'slow': true},
+  'vm/core': {'suite': 'server', 'only_long': true, 'slow': true},
+  'vm/services': {'suite': 'server', 'long': true, 'slow': true},
+}

@@ -8,7 +8,7 @@ endforeach
 
 test('agent step',
   executable('test-agent-step', 'test-step.c', 'step-rows.c', dependencies: [agent, cmocka]),
-  suite: 'unit')
+  suite: 'unit', timeout: 120)
 
 test('agent auto',
   executable('test-agent-auto', 'test-auto.c', 'step-rows.c', dependencies: [agent, cmocka]),

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the suites on the ordinary server share."""
+import contextlib
+import json
+import pathlib
+import tempfile
+import urllib.request
+
+from server import HOST, Server
+
+from harness import SOURCE, program, run, wait_until
+from harness.manual import Session, examples_of
+
+TIMEOUT = 1800
+# It starts with vLLM's command, and listens on all addresses as vLLM does.
+SMALL_VLLM = "#!/bin/sh\nTEST_FLAGS=\"--host 0.0.0.0 $TEST_FLAGS\" exec /opt/vllm/libexec/vllm \"$@\"\n"
+
+
+@contextlib.contextmanager
+def booted_server(kernel=None, **options):
+    """The caller has a network of its own."""
+    with tempfile.TemporaryDirectory(prefix="stasis-server.", dir="/var/tmp") as folder, \
+            Server(folder, kernel, **options) as server:
+        yield server
+
+
+def install_build(server, criu):
+    """As `make install` does. The programs of a build look for CRIU where it is on this machine."""
+    staged = server.folder / "installed"
+    run("meson", "install", "-C", program(""), "--no-rebuild", "--destdir", staged)
+    criu = pathlib.Path(criu).parent
+    server.run(f"cp -a {HOST}{staged}/usr/local /usr")
+    server.copy(*{criu, criu.resolve()})
+
+
+def install_small_vllm(server):
+    """Where the example unit expects vLLM, and with its user."""
+    server.write("/opt/vllm/bin/vllm", SMALL_VLLM)
+    server.run(f"chmod 755 /opt/vllm/bin/vllm; install -D {HOST}{program('tests/engines/engine-server')} "
+               "/opt/vllm/libexec/vllm; useradd --system --create-home vllm")
+
+
+def follow(server, page, title, adapt=str):
+    """Runs a section of a guide there, and compares what it prints with the page."""
+    def shell(script):
+        return server.run(f"cd {HOST}{SOURCE}; exec 2>&1; . {HOST}{script}", check=False, timeout=TIMEOUT)
+
+    print(Session(examples_of(page, title), server.folder, TIMEOUT, adapt, shell))
+
+
+def await_success(server, script, what):
+    """Returns what the commands print when they succeed. Each try takes the server's processor for a while."""
+    def attempt():
+        done = server.run(script, check=False)
+        return done.returncode == 0 and [done.stdout]
+
+    return wait_until(attempt, what, TIMEOUT, poll=3)[0]
+
+
+def line_of(server, unit):
+    """What the flag has printed about the last start of a unit."""
+    invocation = await_success(server, f"systemctl show -P InvocationID {unit} | grep .", f"a start of {unit}").strip()
+    journal = f"journalctl _SYSTEMD_INVOCATION_ID={invocation} --output cat --follow --lines all 2>&1"
+    line = server.run(f"grep -a -m 1 ^snapshotctl: <(exec {journal})", timeout=TIMEOUT).stdout
+    print(line)
+    return line
+
+
+def ask(server, port, path, body=None):
+    """As a client on another machine."""
+    request = urllib.request.Request(f"http://{server.address}:{port}{path}", body and json.dumps(body).encode(),
+                                     {"Content-Type": "application/json"})
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT) as answer:
+        return json.load(answer)

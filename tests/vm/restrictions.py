@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The flag on an ordinary server that somebody has hardened: by options of its unit, or by forbidding modules."""
+import shlex
+
+import pytest
+from on_server import FLAG, await_success, findings_of_doctor, line_of, server_with_build
+
+from harness import contains, equal, expect
+from harness.manual import blocks_of
+
+# Those in the second column have to be in the line, and no other option.
+HARDENING = {
+    "filters": (["NoNewPrivileges=yes", "ProtectSystem=full", "ProtectKernelTunables=yes", "RestrictSUIDSGID=yes"],
+                {"ProtectKernelTunables=", "RestrictSUIDSGID="}),
+    "read-only": (["ProtectSystem=strict", "PrivateTmp=yes"], {"ProtectSystem="}),
+    "ptrace": (["CapabilityBoundingSet=~CAP_SYS_PTRACE", "NoNewPrivileges=yes"], {"CapabilityBoundingSet="}),
+    **{option.partition("=")[0]: ([option], {option.partition("=")[0] + "="}) for option in (
+        "User=vllm", "PrivateUsers=yes", "SecureBits=noroot", "ProcSubset=pid", "ReadOnlyPaths=/var/lib",
+        "SystemCallFilter=@system-service", "SystemCallArchitectures=native", "SystemCallLog=mount",
+        "RestrictAddressFamilies=AF_INET AF_UNIX", "RestrictNamespaces=yes", "RestrictRealtime=yes",
+        "LockPersonality=yes", "MemoryDenyWriteExecute=yes", "PrivateDevices=yes", "ProtectClock=yes",
+        "ProtectHostname=yes", "ProtectKernelLogs=yes", "ProtectKernelModules=yes")},
+}
+
+
+@pytest.fixture(name="server", scope="module")
+def server_with_stasis(request, own_network):
+    with server_with_build(request.config) as server:
+        yield server
+
+
+def start_service(server, options, command=FLAG):
+    """Returns the line of the flag."""
+    server.run("systemctl stop trial || true; systemctl reset-failed\n"
+               f"systemd-run --unit trial -p KillMode=mixed {shlex.join(f'-p{one}' for one in options)} {command}")
+    return line_of(server, "trial")
+
+
+@pytest.mark.long(but=["filters", "read-only", "ptrace"])
+@pytest.mark.parametrize("case", HARDENING)
+def test_hardening(server, case):
+    """A unit whose options rule snapshots out starts its server, and the line names these options"""
+    options, expected = HARDENING[case]
+    line = start_service(server, options)
+    named = line.partition("trial.service has ")[2].partition(", so ")[0]
+    equal(set(named.split(", ")), expected, line)
+    await_success(server, "curl -sf localhost:8001/health", "an answer of the server")
+    server.run("systemctl stop trial")
+
+
+@pytest.mark.long
+def test_hardened_example(server):
+    """With the options that the guide recommends, a server is saved and restored on a machine that has just booted"""
+    options = dict(blocks_of("guides/services.md", "A hardened unit"))["ini"].split()[1:]
+    for way in (", and saved ", "snapshotctl: restored "):
+        server.run("systemctl stop trial || true; rm -rf /run/stasis")
+        contains(start_service(server, options, FLAG.replace("--auto", "--auto --user vllm")), way)
+    server.run("systemctl stop trial")
+
+
+@pytest.mark.long
+def test_missing_modules(server):
+    """Where the kernel may not load a module, `doctor` says so, and the server starts all the same"""
+    server.run("systemctl stop trial || true")
+    for module, code in (("nft_queue", "port-gate"), ("nft_reject_inet", "port-gate"),
+                         ("nfnetlink_queue", "port-gate"), ("udp_diag", "socket-diagnosis"),
+                         ("unix_diag", "socket-diagnosis")):
+        server.write("/etc/modprobe.d/forbidden.conf", f"install {module} /bin/false\n")
+        try:
+            server.run(f"modprobe --remove {module}")
+            equal(findings_of_doctor(server)[code]["level"], "warning", f"{code} without {module}")
+            line = start_service(server, [], f"{FLAG} --without {module}")
+            expect(code != "port-gate" or "[source-no-gate]" in line, f"the gate to be named in {line}")
+            await_success(server, "curl -sf localhost:8001/health", "an answer of the server")
+        finally:
+            server.run("rm /etc/modprobe.d/forbidden.conf; systemctl stop trial || true")
