@@ -12,6 +12,7 @@ from harness import SOURCE, program, run, wait_until
 from harness.manual import Session, examples_of
 
 TIMEOUT = 1800
+FLAG = "snapshotctl run --auto -- /opt/vllm/bin/vllm serve small --port 8001"
 # It starts with vLLM's command, and listens on all addresses as vLLM does.
 SMALL_VLLM = "#!/bin/sh\nTEST_FLAGS=\"--host 0.0.0.0 $TEST_FLAGS\" exec /opt/vllm/libexec/vllm \"$@\"\n"
 
@@ -24,20 +25,25 @@ def booted_server(kernel=None, **options):
         yield server
 
 
-def install_build(server, criu):
-    """As `make install` does. The programs of a build look for CRIU where it is on this machine."""
-    staged = server.folder / "installed"
-    run("meson", "install", "-C", program(""), "--no-rebuild", "--destdir", staged)
-    criu = pathlib.Path(criu).parent
-    server.run(f"cp -a {HOST}{staged}/usr/local /usr")
-    server.copy(*{criu, criu.resolve()})
+@contextlib.contextmanager
+def server_with_build(config, kernel=None):
+    """Stasis is installed as by `make install`, and a small vLLM is where the example unit expects it."""
+    criu = pathlib.Path(config.getoption("--criu")).parent  # the programs look for it where it is on this machine
+    with booted_server(kernel) as server:
+        run("meson", "install", "-C", program(""), "--no-rebuild", "--destdir", server.folder / "installed")
+        server.run(f"cp -a {HOST}{server.folder}/installed/usr/local /usr")
+        server.copy(*{criu, criu.resolve()})
+        server.write("/opt/vllm/bin/vllm", SMALL_VLLM)
+        server.run(f"chmod 755 /opt/vllm/bin/vllm; install -D {HOST}{program('tests/engines/engine-server')} "
+                   "/opt/vllm/libexec/vllm; useradd --system --create-home vllm")
+        server.open_port(8000)
+        server.open_port(8001)
+        yield server
 
 
-def install_small_vllm(server):
-    """Where the example unit expects vLLM, and with its user."""
-    server.write("/opt/vllm/bin/vllm", SMALL_VLLM)
-    server.run(f"chmod 755 /opt/vllm/bin/vllm; install -D {HOST}{program('tests/engines/engine-server')} "
-               "/opt/vllm/libexec/vllm; useradd --system --create-home vllm")
+def findings_of_doctor(server):
+    report = json.loads(server.run("snapshotctl doctor --json", check=False).stdout)
+    return {found["code"]: found for found in report["findings"]}
 
 
 def follow(server, page, title, adapt=str):

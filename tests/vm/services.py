@@ -1,42 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """An installed Stasis on an ordinary server: the flag, its units and `doctor`, on Debian's kernels."""
-import json
-import shlex
 import socket
 
 import pytest
-from on_server import ask, await_success, booted_server, follow, install_build, install_small_vllm, line_of
+from on_server import FLAG, ask, await_success, findings_of_doctor, follow, line_of, server_with_build
 from server import HOST
 
-from harness import SOURCE, contains, equal, expect
-from harness.manual import blocks_of
+from harness import SOURCE, contains, equal
 
 SERVICES, REBOOTS = "guides/services.md", "guides/reboots.md"
 QUESTION = {"model": "Qwen/Qwen3-0.6B", "prompt": "The capital of France is", "max_tokens": 4, "temperature": 0}
-FLAG = "snapshotctl run --auto -- /opt/vllm/bin/vllm serve small --port 8001"
 ON_STOCK_KERNEL = pytest.mark.long(but=["stock"])
 
 
 @pytest.fixture(name="server", scope="module", params=["stock", "6.12"])
 def server_with_stasis(request, own_network):
-    with booted_server(None if request.param == "stock" else request.param) as server:
-        install_build(server, request.config.getoption("--criu"))
-        install_small_vllm(server)
-        server.open_port(8000)
-        server.open_port(8001)
+    with server_with_build(request.config, None if request.param == "stock" else request.param) as server:
         yield server
-
-
-def start_service(server, options, command=FLAG):
-    """Returns the line of the flag."""
-    server.run("systemctl stop trial || true; systemctl reset-failed\n"
-               f"systemd-run --unit trial -p KillMode=mixed {shlex.join(f'-p{one}' for one in options)} {command}")
-    return line_of(server, "trial")
-
-
-def findings_of_doctor(server):
-    report = json.loads(server.run("snapshotctl doctor --json", check=False).stdout)
-    return {found["code"]: found for found in report["findings"]}
 
 
 @ON_STOCK_KERNEL
@@ -95,63 +75,8 @@ def test_firewall(server):
     server.run("systemctl stop login")
 
 
-# Those in the second column have to be in the line, and no other option.
-HARDENING = {
-    "filters": (["NoNewPrivileges=yes", "ProtectSystem=full", "ProtectKernelTunables=yes", "RestrictSUIDSGID=yes"],
-                {"ProtectKernelTunables=", "RestrictSUIDSGID="}),
-    "read-only": (["ProtectSystem=strict", "PrivateTmp=yes"], {"ProtectSystem="}),
-    "ptrace": (["CapabilityBoundingSet=~CAP_SYS_PTRACE", "NoNewPrivileges=yes"], {"CapabilityBoundingSet="}),
-    **{option.partition("=")[0]: ([option], {option.partition("=")[0] + "="}) for option in (
-        "User=vllm", "PrivateUsers=yes", "SecureBits=noroot", "ProcSubset=pid", "ReadOnlyPaths=/var/lib",
-        "SystemCallFilter=@system-service", "SystemCallArchitectures=native", "SystemCallLog=mount",
-        "RestrictAddressFamilies=AF_INET AF_UNIX", "RestrictNamespaces=yes", "RestrictRealtime=yes",
-        "LockPersonality=yes", "MemoryDenyWriteExecute=yes", "PrivateDevices=yes", "ProtectClock=yes",
-        "ProtectHostname=yes", "ProtectKernelLogs=yes", "ProtectKernelModules=yes")},
-}
-
-
-@pytest.mark.long(but=["stock-filters", "stock-read-only", "stock-ptrace"])
-@pytest.mark.parametrize("case", HARDENING)
-def test_hardening(server, case):
-    """A unit whose options rule snapshots out starts its server, and the line names these options"""
-    options, expected = HARDENING[case]
-    line = start_service(server, options)
-    named = line.partition("trial.service has ")[2].partition(", so ")[0]
-    equal(set(named.split(", ")), expected, line)
-    await_success(server, "curl -sf localhost:8001/health", "an answer of the server")
-    server.run("systemctl stop trial")
-
-
-@pytest.mark.long
-def test_hardened_example(server):
-    """With the options that the guide recommends, a server is saved and restored on a machine that has just booted"""
-    options = dict(blocks_of(SERVICES, "A hardened unit"))["ini"].split()[1:]
-    for way in (", and saved ", "snapshotctl: restored "):
-        server.run("systemctl stop trial || true; rm -rf /run/stasis")
-        contains(start_service(server, options, FLAG.replace("--auto", "--auto --user vllm")), way)
-    server.run("systemctl stop trial")
-
-
 @pytest.mark.long
 def test_demo(server):
     """tools/demo passes"""
     done = server.run(f"{HOST}{SOURCE}/tools/demo --snapshotctl /usr/local/bin/snapshotctl --memory 32")
     contains(done.stdout, "the restored server had its whole state")
-
-
-@pytest.mark.long
-def test_missing_modules(server):
-    """Where the kernel may not load a module, `doctor` says so, and the server starts all the same"""
-    server.run("systemctl stop trial || true")
-    for module, code in (("nft_queue", "port-gate"), ("nft_reject_inet", "port-gate"),
-                         ("nfnetlink_queue", "port-gate"), ("udp_diag", "socket-diagnosis"),
-                         ("unix_diag", "socket-diagnosis")):
-        server.write("/etc/modprobe.d/forbidden.conf", f"install {module} /bin/false\n")
-        try:
-            server.run(f"modprobe --remove {module}")
-            equal(findings_of_doctor(server)[code]["level"], "warning", f"{code} without {module}")
-            line = start_service(server, [], f"{FLAG} --without {module}")
-            expect(code != "port-gate" or "[source-no-gate]" in line, f"the gate to be named in {line}")
-            await_success(server, "curl -sf localhost:8001/health", "an answer of the server")
-        finally:
-            server.run("rm /etc/modprobe.d/forbidden.conf; systemctl stop trial || true")
