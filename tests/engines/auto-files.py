@@ -209,6 +209,7 @@ def test_a_script_replaces_its_model_in_the_shared_memory(machine, shm, home, na
 @pytest.mark.parametrize("has_model", [True, False], ids=["beside a model", "private"])
 def test_shared_memory_of_the_program_is_as_it_was_saved(machine, shm, has_model):
     write(shm / "psm_other", "of the machine")
+    (shm / "multipath").mkdir()
     if has_model:
         (shm / "model").mkdir()
     command = server(machine, "import multiprocessing; lock = multiprocessing.Lock()\n"

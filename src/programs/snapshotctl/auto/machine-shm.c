@@ -8,9 +8,11 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/pattern.h"
+#include "base/basic/text.h"
 #include "host/files/path.h"
 
 #define SHM_DIRECTORY "/dev/shm"
+#define MULTIPATH_FOLDER "multipath" /* of multipathd, which many servers run */
 
 static const char *const model_files[] = {
     "*.gguf", "*.safetensors", "*.bin",  "*.pt",   "*.pth", "*.ckpt",  "*.onnx", "*.engine",
@@ -38,6 +40,8 @@ bool machine_shm_may_have_model(const struct workload_request *request)
         CLEANUP(free_ptr) char *path = path_join(SHM_DIRECTORY, list.names[i]);
         struct statx st;
 
+        if (text_equal(list.names[i], MULTIPATH_FOLDER))
+            continue;
         /* A file server that doesn't answer must not block this. */
         if (statx(directory, list.names[i],
                   AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC, STATX_TYPE, &st) < 0)
