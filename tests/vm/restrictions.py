@@ -19,7 +19,8 @@ HARDENING = {
         "SystemCallFilter=@system-service", "SystemCallArchitectures=native", "SystemCallLog=mount",
         "RestrictAddressFamilies=AF_INET AF_UNIX", "RestrictNamespaces=yes", "RestrictRealtime=yes",
         "LockPersonality=yes", "MemoryDenyWriteExecute=yes", "PrivateDevices=yes", "ProtectClock=yes",
-        "ProtectHostname=yes", "ProtectKernelLogs=yes", "ProtectKernelModules=yes")},
+        "ProtectHostname=yes", "ProtectKernelLogs=yes", "ProtectKernelModules=yes",
+        "CapabilityBoundingSet=", "IPAddressDeny=any")},
 }
 
 
@@ -44,7 +45,8 @@ def test_hardening(server, case):
     line = start_service(server, options)
     named = line.partition("trial.service has ")[2].partition(", so ")[0]
     equal(set(named.split(", ")), expected, line)
-    await_success(server, "curl -sf localhost:8001/health", "an answer of the server")
+    await_success(server, "ss -ltn | grep :8001" if case == "IPAddressDeny" else "curl -sf localhost:8001/health",
+                  "a server that serves")
     server.run("systemctl stop trial")
 
 

@@ -59,5 +59,6 @@ char *service_of_self(void)
 
 char *service_show(const char *name)
 {
-    return program_output((const char *const[]){"systemctl", "show", "--", name, NULL}, NULL);
+    return program_output((const char *const[]){"systemctl", "show", "--all", "--", name, NULL},
+                          NULL);
 }

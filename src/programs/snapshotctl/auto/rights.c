@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <netinet/in.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -28,6 +30,7 @@ static const char *const restricting_options[] = {
 static const char *const read_only_options[] = {"ProtectSystem=strict",  "ProtectHome=*",
                                                 "ReadOnlyPaths=*",       "InaccessiblePaths=*",
                                                 "TemporaryFileSystem=*", NULL};
+static const char *const network_options[] = {"IPAddressDeny=*", NULL};
 static const char *const unused_options[] = {"*=", "*=no", "*=0", "*=~", "User=root", NULL};
 
 int rights_check_root(struct error *error)
@@ -49,7 +52,19 @@ static char *find_missing_capabilities(void)
                : privileges_missing(status);
 }
 
-int rights_check_restrictions(struct error *error)
+/* The kernel drops the packets of a TCP connection silently, but refuses a datagram. */
+static bool is_loopback_forbidden(void)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t length = sizeof address;
+    CLEANUP(close_fd) int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+    return fd >= 0 && bind(fd, (struct sockaddr *)&address, length) == 0 &&
+           getsockname(fd, (struct sockaddr *)&address, &length) == 0 &&
+           sendto(fd, "", 1, 0, (struct sockaddr *)&address, length) < 0 && errno == EPERM;
+}
+
+int rights_check_restrictions(bool has_port, struct error *error)
 {
     CLEANUP(free_ptr) char *missing = find_missing_capabilities();
 
@@ -62,6 +77,9 @@ int rights_check_restrictions(struct error *error)
                          missing);
     if (access("/proc/sys", F_OK) < 0)
         return error_set(error, "not-root", EPERM, "Snapshots need /proc/sys");
+    if (has_port && is_loopback_forbidden())
+        return error_set(error, "source-no-probe", EPERM, "Can't ask the program at 127.0.0.1: %s",
+                         strerror(EPERM));
     return 0;
 }
 
@@ -110,26 +128,38 @@ static const char *last_failure_in(const char *message)
     return message;
 }
 
-bool rights_name_unit_options(struct error *reason)
+/* Returns the options that can cause an error, or NULL. */
+static const char *const *suspected_options(const struct error *reason)
 {
     static const char *const codes[] = {"not-root", "seccomp", "capability-missing",
                                         "namespace-setup", NULL};
-    const bool is_read_only = error_mentions(reason, EROFS);
-    CLEANUP(free_ptr) char *unit = NULL, *names = NULL, *failure = NULL;
 
-    if (is_read_only || error_is_one_of(reason, codes) || error_mentions(reason, EPERM))
-        unit = service_of_self();
-    if (unit)
-        names = list_unit_options(unit, is_read_only ? read_only_options : restricting_options);
+    if (error_mentions(reason, EROFS))
+        return read_only_options;
+    if (error_mentions(reason, EPERM))
+        return error_is(reason, "source-no-probe") ? network_options : restricting_options;
+    return error_is_one_of(reason, codes) ? restricting_options : NULL;
+}
+
+bool rights_name_unit_options(struct error *reason)
+{
+    static const char *const own_codes[] = {"seccomp", "capability-missing", "source-no-probe",
+                                            NULL};
+    const char *const *options = suspected_options(reason);
+    CLEANUP(free_ptr) char *unit = options ? service_of_self() : NULL;
+    CLEANUP(free_ptr) char *names = unit ? list_unit_options(unit, options) : NULL;
+    CLEANUP(free_ptr) char *failure = names ? text_copy(last_failure_in(reason->message)) : NULL;
+
     if (!names)
         return false;
-    failure = text_copy(last_failure_in(reason->message));
-    if (is_read_only)
+    if (options == read_only_options)
         (void)error_set(reason, "storage", 0,
                         "%s has %s, so Stasis can't write to one of its directories (%s)", unit,
                         names, failure);
+    else if (error_is_one_of(reason, own_codes))
+        (void)error_set(reason, reason->code, 0, "%s has %s, so snapshots can't work (%s)", unit,
+                        names, failure);
     else
-        (void)error_set(reason, error_is_one_of(reason, codes) ? reason->code : "not-root", 0,
-                        "%s has %s, so snapshots can't work", unit, names);
+        (void)error_set(reason, "not-root", 0, "%s has %s, so snapshots can't work", unit, names);
     return true;
 }

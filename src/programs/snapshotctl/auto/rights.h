@@ -8,8 +8,8 @@
 int rights_check_root(struct error *error);
 
 /* Finds the restrictions under which a save would hang, be killed, or be of no use.
- * "seccomp", "capability-missing", "not-root" */
-int rights_check_restrictions(struct error *error);
+ * "seccomp", "capability-missing", "not-root", "source-no-probe" */
+int rights_check_restrictions(bool has_port, struct error *error);
 
 /* If options of this process's unit can be the cause of `reason`, puts their names into it and
  * returns true. */

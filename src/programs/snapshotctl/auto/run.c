@@ -23,6 +23,7 @@ struct auto_start {
     struct auto_identity identity;
     struct history history;
     struct foreground foreground;
+    uint16_t port;
     struct port_gate gate;
     struct auto_outcome outcome;
     struct auto_work work;
@@ -155,18 +156,23 @@ static int start_cold(struct auto_start *start, struct error *error)
     return 0;
 }
 
+/* Returns 0 if the profile and the command name none. */
+static uint16_t find_client_port(const struct auto_request *request)
+{
+    const struct hook_target target = {.arguments = request->command,
+                                       .environment = request->environment};
+    json_auto_t *recipe = request->profile ? profile_recipe(request->profile, &target, true) : NULL;
+    uint16_t port = 0;
+
+    (void)recipe_client_port(recipe, &port, NULL);
+    return port;
+}
+
 /* A program may listen within milliseconds. The attempt corrects the port if a script changes it,
  * and reports a port that is not known. */
 static int close_gate_before_start(struct auto_start *start, struct error *error)
 {
-    const struct auto_request *request = start->request;
-    const struct hook_target target = {.arguments = request->command,
-                                       .environment = request->environment};
-    json_auto_t *recipe = profile_recipe(request->profile, &target, true);
-    uint16_t port = 0;
-
-    (void)recipe_client_port(recipe, &port, NULL);
-    return port > 0 ? port_gate_close(&start->gate, port, error) : 0;
+    return start->port > 0 ? port_gate_close(&start->gate, start->port, error) : 0;
 }
 
 static int report_ending(const struct auto_start *start, struct error *error)
@@ -264,8 +270,7 @@ static int start_cold_and_save(struct auto_start *start, bool saves, struct erro
     int r;
 
     /* Also without a save: a workload whose record can't be written is killed again. */
-    if (start->request->profile &&
-        close_gate_before_start(start, saves ? &start->outcome.not_saved : NULL) < 0)
+    if (close_gate_before_start(start, saves ? &start->outcome.not_saved : NULL) < 0)
         saves = false;
     /* The clients of another program on the port must not wait for this start. */
     if (!saves && start->gate.foreign_count > 0)
@@ -389,6 +394,7 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
     struct auto_start start = {.request = request,
                                .state = request->invocation->root,
                                .begun_usec = clock_now_usec(),
+                               .port = find_client_port(request),
                                .gate = PORT_GATE_INIT,
                                .outcome.notes = json_array(),
                                .work = {.request = request, .history = &start.history}};
@@ -400,9 +406,9 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
     r = rights_check_root(&failure);
     /* A filter may kill a process that creates namespaces. But only a workload can be detached. */
     if (r == 0 && attached)
-        r = rights_check_restrictions(&failure);
+        r = rights_check_restrictions(start.port > 0, &failure);
     else if (r == 0)
-        (void)rights_check_restrictions(&start.outcome.not_restored);
+        (void)rights_check_restrictions(start.port > 0, &start.outcome.not_restored);
     if (r == 0)
         r = run_as_workload(&start, attached, &failure);
     if (r < 0 && attached && !start.foreground.ending && !error_is_one_of(&failure, of_command))
