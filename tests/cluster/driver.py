@@ -119,5 +119,8 @@ class Driver:
             return self.kubelet_socket.exists()
 
         machine.wait_until(listens, f"the kubelet of {self.node.name} to accept device plugins", 120)
-        self.plugin.start(self.node.programs.path("device-plugin"), "-each", self.uuid, "-shares", SHARES,
-                          "-variable", "NVIDIA_VISIBLE_DEVICES", "-numa", self.numa_node)
+        self.plugin.start(*self.plugin_command())
+
+    def plugin_command(self):
+        return [self.node.programs.path("device-plugin"), "-each", self.uuid, "-shares", SHARES,
+                "-variable", "NVIDIA_VISIBLE_DEVICES", "-numa", self.numa_node]
