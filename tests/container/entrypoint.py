@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """restore-entrypoint as the first process of real containers: waiting, restored into, falling back."""
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -338,6 +339,19 @@ def test_a_snapshot(setup):
     container.kill()
     says(container, "there is a snapshot in /checkpoints/web")
     equal(status_of(container), 7, "status")
+
+
+def test_login(setup):
+    """Somebody who has logged in can restore into a container, and the program does not get that audit id"""
+    login = pathlib.Path("/proc/self/loginuid")
+    if not login.exists():
+        raise Skip("this kernel has no audit ids")
+    snapshot, container = setup.snapshot(), setup.wait("sh", "-c", "exit 4")
+    process = setup.start("restore", snapshot, "--container-pid", container.pid,
+                          preexec_fn=lambda: login.write_text("1234"))
+    text = process.communicate(timeout=120)[0]
+    equal(process.returncode, 0, text)
+    equal(machine.read(f"/proc/{restored_into(container)}/loginuid"), machine.read(f"/proc/{container.pid}/loginuid"))
 
 
 def test_bad_usage(setup):
