@@ -56,6 +56,7 @@ def test_doctor(server):
     equal([findings[code]["level"] for code in ("port-gate", "file-events", "socket-diagnosis")], ["ok"] * 3)
     contains(findings["cgroups"]["message"], "version 2")
     contains(findings["security-module"]["message"], "AppArmor")
+    equal(server.run("cat /proc/sys/kernel/tainted").stdout, "0\n", "the taint of the kernel")
 
 
 @ON_STOCK_KERNEL

@@ -10,6 +10,7 @@
 #include "base/basic/text.h"
 #include "base/proc/cgroups.h"
 #include "base/proc/process.h"
+#include "host/container/gate.h"
 #include "host/container/runtime.h"
 #include "host/container/upper.h"
 #include "operations/doctor/trial.h"
@@ -34,13 +35,16 @@ static int reach_container(const struct container *container, struct error *erro
 {
     CLEANUP(container_view_done) struct container_view view = CONTAINER_VIEW_INIT;
     CLEANUP(overlay_done) struct overlay overlay = OVERLAY_INIT;
-    CLEANUP(close_fd) int upper = -1;
+    CLEANUP(close_fd) int upper = -1, gate = -1;
     int r = container_view_read(container->pid, &view, error);
 
     if (r == 0)
         r = container_open_upper(&view, container->pid, &overlay, &upper, error);
     if (r < 0)
         return r;
+    gate = container_gate_create(error);
+    if (gate < 0)
+        return gate;
     r = trial_run(reenter_cgroups, &view);
     return r < 0 ? error_set(error, "cgroup-join", r, "Can't move between control groups") : 0;
 }
