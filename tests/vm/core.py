@@ -9,7 +9,7 @@ import shlex
 import pytest
 from on_server import booted_server
 
-from harness import SOURCE, check, program, read
+from harness import SOURCE, check, equal, program, read
 
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "stasis")
 SUITES = {test["name"]: test["cmd"] for test in json.loads(read(program("meson-info/intro-tests.json")))
@@ -30,5 +30,5 @@ def test_suite(server, suite):
     command = shlex.join(["/usr/bin/python3", *SUITES[suite][1:]])
     done = server.run(f"STASIS_OFFLINE=1 XDG_CACHE_HOME={CACHE.parent} {command} 2>&1", check=False, timeout=3600)
     print(done.stdout)
-    check(done.returncode == 0 and not re.search(r"(?m)^not ok", done.stdout), "expected no failure")
+    equal((done.returncode, re.findall(r"(?m)^not ok .*", done.stdout)), (0, []), "the status and the failures")
     check(re.search(r"(?m)^ok (?!.*# SKIP)", done.stdout), "expected a test that was not skipped")
