@@ -87,7 +87,7 @@ int rights_check_restrictions(bool has_port, struct error *error)
  * also lacks what ProtectClock= removes. */
 static bool drops_needed_capability(const char *line, bool protects_clock)
 {
-    CLEANUP(free_ptr) char *needed = privileges_missing("");
+    CLEANUP(free_ptr) char *needed = privileges_missing(""); /* an empty status lacks them all */
 
     if (!text_starts_with(line, "CapabilityBoundingSet="))
         return false;
