@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """To its caller, `snapshotctl run --auto` is the program, whatever goes wrong in Stasis (docs/reference/flag.md)."""
 import contextlib
+import json
 import os
 import shlex
 import shutil
@@ -12,7 +13,8 @@ import sys
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, serve_once, vllm
 
-from harness import SOURCE, alive, check, children, contains, equal, namespaces, program, read, run, tree, wait_until
+from harness import (SOURCE, alive, check, children, contains, equal, namespaces, program, read, run, stores, tree,
+                     wait_until)
 from harness.processes import kill_at_once
 
 pytestmark = pytest.mark.usefixtures("own_network")
@@ -61,6 +63,38 @@ def start_server(machine, way, *options, **more):
     start = Start(machine, ["/usr/bin/python3", "-c", SERVER, PORT], "--profile", "profile.yaml", *options, **more)
     contains(start.line(), way)
     return start
+
+
+def start_answering(machine, way, answer, *options, prepare="", **more):
+    """A server that may share its port. It answers with the value of an expression."""
+    text = f"""
+import http.server, json, os, random, socket
+{prepare}
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(self.path == "/ready" or {answer}).encode())
+    def log_message(self, *_):
+        pass
+server = http.server.HTTPServer(("127.0.0.1", {PORT}), Handler, bind_and_activate=False)
+server.socket = socket.create_server(server.server_address, reuse_port=True)
+print("listens", flush=True)
+server.serve_forever()
+"""
+    (machine.folder / "profile.yaml").write_text(f"port: {PORT}\nready: [{{http: {{path: /ready}}}}]")
+    start = Start(machine, ["/usr/bin/python3", "-c", text], "--profile", "profile.yaml", *options, **more)
+    if way:
+        contains(start.line(), way)
+    return start
+
+
+def answer_once(machine, way, answer, *options, **more):
+    """Returns the line and the answer."""
+    start = start_answering(machine, way, answer, *options, **more)
+    value = json.loads(start.wait_for(lambda: request("/"), "an answer")[1])
+    start.stop()
+    return start.line(), value
 
 
 def await_stopped_attempt(start):
@@ -126,6 +160,70 @@ def test_a_second_start_on_the_port_does_not_hurt_the_first(machine):
         equal(Start(machine, vllm()).process.wait(), 1)
     equal(first.stop(), 0)
     expect_restored(machine, vllm())
+
+
+def test_a_start_that_may_have_had_clients_is_not_saved(machine):
+    for _ in range(3):  # no reason to back off
+        with socket.create_server(("127.0.0.1", PORT), reuse_port=True):
+            start = start_answering(machine, None, "'new'")
+            start.wait_for(lambda start=start: read(start.output), "its listener")
+            socket.create_connection(("127.0.0.1", PORT)).close()
+        contains(start.line(), f"Not saved: Another program shares port {PORT}", "[source-no-gate]")
+        equal(request("/"), (200, '"new"'))
+        start.stop()
+
+    # Clients of the former server don't count while the new one is loading.
+    wait = "import time\nprint('loads', flush=True)\nwhile not os.path.exists('go'): time.sleep(0.01)"
+    with socket.create_server(("127.0.0.1", PORT), reuse_port=True) as former:
+        start = start_answering(machine, None, "'new'", prepare=wait)
+        start.wait_for(lambda: read(start.output), "its start")
+        socket.create_connection(("127.0.0.1", PORT)).close()
+        former.accept()[0].close()
+    (machine.folder / "go").touch()
+    contains(start.line(), ", and saved ")
+
+
+def test_no_setting_is_taken_for_a_variable_of_the_session(machine):
+    names = ["HISTORY_TURNS", "SSH_TARGET", "TRIGGER_WORD", "TERM_LIST", "WINDOW", "AWS_SESSION_TOKEN",
+             "AZURE_STORAGE_SAS_TOKEN"]
+    settings = dict.fromkeys(names, "former")
+    answer_once(machine, ", and saved ", "dict(os.environ)", "--env", "HOSTNAME=former", variables=settings)
+    for name in names:
+        _, seen = answer_once(machine, "started cold", "dict(os.environ)", "--env", "HOSTNAME=former",
+                              variables={**settings, name: "new"})
+        equal(seen[name], "new", name)
+    _, seen = answer_once(machine, "started cold", "dict(os.environ)", "--env", "HOSTNAME=new", variables=settings)
+    equal(seen["HOSTNAME"], "new")
+    answer_once(machine, "restored ", "dict(os.environ)", "--env", "HOSTNAME=former",
+                variables={**settings, "HISTSIZE": "1", "SSH_TTY": "2", "TRIGGER_UNIT": "3", "TERM_PROGRAM": "4"})
+
+
+def test_the_line_names_the_keys_of_the_store_that_a_program_has(machine):
+    with stores.Minio() as server:
+        store = server.store()
+        machine.environment |= store.environment
+        options = ["os.environ['AWS_CREDENTIAL_EXPIRATION']", "--store", store.url, "--user", "nobody"]
+        former, renewed = ({"AWS_CREDENTIAL_EXPIRATION": f"{year}-01-01T00:00:00Z"} for year in (2098, 2099))
+        line, first = answer_once(machine, ", and saved ", *options, variables=former)
+        contains(line, "The user nobody gets the keys of the store in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY")
+        line, _ = answer_once(machine, "restored ", *options, variables=former)
+        check("former values" not in line, line)
+        line, second = answer_once(machine, "restored ", *options, variables=renewed)
+        contains(line, "still has the former values of AWS_CREDENTIAL_EXPIRATION [store-variables]")
+        equal(second, first)
+
+
+def test_the_line_names_generators_that_repeat_their_numbers(machine):
+    libraries = [machine.folder / "numpy/random/mtrand.cpython.so", machine.folder / "libtorch_cpu.so"]
+    libraries[0].parent.mkdir(parents=True)
+    for library in libraries:
+        run("cc", "-shared", "-o", library, "-xc", "/dev/null")
+    seeded = f"import ctypes; list(map(ctypes.CDLL, {list(map(str, libraries))})); random.seed(os.urandom(64))"
+    for prepare, repeats in (("", False), (seeded, True)):
+        _, first = answer_once(machine, ", and saved ", "random.random()", prepare=prepare)
+        line, second = answer_once(machine, "restored ", "random.random()", prepare=prepare)
+        equal((first == second, "[randomness-shared]" in line), (repeats, repeats), line)
+    contains(line, "NumPy", "PyTorch", "Python's random (own seed)")
 
 
 def test_the_port_of_a_copy_that_is_being_killed_stays_closed(machine):

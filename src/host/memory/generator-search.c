@@ -28,18 +28,21 @@ enum {
 /* Libraries whose generators are not recognized, by the names of their files. */
 static const struct {
     const char *pattern, *name;
+    bool is_for_samples; /* and not for keys */
 } other_libraries[] = {
-    {"*/libcrypto*.so.1.0*", "OpenSSL 1.0"},
-    {"*/libcrypto*.so.10", "OpenSSL 1.0"},
-    {"*/libcrypto.so.[4-9][0-9]*", "LibreSSL"},
-    {"*/libgnutls[.-]*", "GnuTLS"},
-    {"*/libfreebl*.so", "NSS"},
-    {"*/libmbedcrypto[.-]*", "Mbed TLS"},
-    {"*/libwolfssl[.-]*", "wolfSSL"},
-    {"*/libjvm.so", "Java"},
-    {"*/libpypy*.so", "PyPy"},
-    {"*python2.7", "Python 2"},
-    {"*/libpython2.*", "Python 2"},
+    {"*/numpy/random/mtrand*.so", "NumPy", true},
+    {"*/libtorch_cpu.so", "PyTorch", true},
+    {"*/libcrypto*.so.1.0*", "OpenSSL 1.0", false},
+    {"*/libcrypto*.so.10", "OpenSSL 1.0", false},
+    {"*/libcrypto.so.[4-9][0-9]*", "LibreSSL", false},
+    {"*/libgnutls[.-]*", "GnuTLS", false},
+    {"*/libfreebl*.so", "NSS", false},
+    {"*/libmbedcrypto[.-]*", "Mbed TLS", false},
+    {"*/libwolfssl[.-]*", "wolfSSL", false},
+    {"*/libjvm.so", "Java", false},
+    {"*/libpypy*.so", "PyPy", false},
+    {"*python2.7", "Python 2", false},
+    {"*/libpython2.*", "Python 2", false},
 };
 
 /* Where the threads and the helper have seen generators. This is in shared memory. */
@@ -64,6 +67,7 @@ struct generator_search {
     struct python_state *states;
     size_t state_count, found;
     json_t *shared; /* texts: what copies will have in common */
+    json_t *usual;  /* the same, but nearly each model server has these, so they get no note */
 };
 
 static void search_view(struct sightings *sightings, const struct memory_view *view, pid_t pid)
@@ -211,6 +215,7 @@ int generator_search_start(const struct memory_process *processes, size_t count,
     search->selection = selection;
     search->list = json_array();
     search->shared = json_array();
+    search->usual = json_array();
     search->sightings = helper_memory(sizeof *search->sightings);
     if (!search->sightings)
         return error_set(error, "out-of-memory", ENOMEM, "Can't search for random generators");
@@ -338,7 +343,9 @@ static int find_other_libraries(struct generator_search *search, pid_t pid, stru
              table.mappings[i].executable && k < sizeof other_libraries / sizeof *other_libraries;
              k++) {
             if (fnmatch(other_libraries[k].pattern, table.mappings[i].name, 0) == 0)
-                add_shared(search, other_libraries[k].name);
+                (void)json_array_append_once(other_libraries[k].is_for_samples ? search->usual
+                                                                               : search->shared,
+                                             json_string(other_libraries[k].name));
         }
     }
     return r;
@@ -411,6 +418,8 @@ json_t *generator_search_describe(struct generator_search *search, struct report
 
         if (state->origin == SEEDED_BY_SYSTEM)
             add_address(search, state->process, "twisters", state->generator.address);
+        if (state->origin == SEEDED_BY_PROGRAM)
+            (void)json_array_append_once(search->usual, json_string("Python's random (own seed)"));
         if (state->origin == COPIED_FROM_ANOTHER)
             add_shared(search, "Python's random that are copies of each other");
     }
@@ -424,6 +433,14 @@ json_t *generator_search_describe(struct generator_search *search, struct report
     return list;
 }
 
+json_t *generator_search_name_shared(const struct generator_search *search)
+{
+    json_t *names = json_copy(search->usual);
+
+    (void)json_array_extend(names, search->shared);
+    return names;
+}
+
 void generator_search_free(struct generator_search *search)
 {
     if (!search)
@@ -433,6 +450,7 @@ void generator_search_free(struct generator_search *search)
         helper_memory_free(search->sightings, sizeof *search->sightings);
     json_decref(search->list);
     json_decref(search->shared);
+    json_decref(search->usual);
     free(search->states);
     free(search->processes);
     free(search);

@@ -36,6 +36,9 @@ int generator_search_finish(struct generator_search *search, int images, struct 
  * of the manifest. The tree may run again: this takes up to a second. */
 json_t *generator_search_describe(struct generator_search *search, struct reporter *reporter);
 
+/* After that, returns a new list for the member RESEED_SHARED_MEMBER. */
+json_t *generator_search_name_shared(const struct generator_search *search);
+
 /* Accepts NULL. */
 void generator_search_free(struct generator_search *search);
 

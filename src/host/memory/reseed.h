@@ -17,6 +17,9 @@
 /* Of the manifest: [{"pid", "flags": [ADDRESS], "twisters": [ADDRESS]}]. */
 #define RESEED_MEMBER "generators"
 
+/* Of the manifest: the names of generators that get no new seed, for people. */
+#define RESEED_SHARED_MEMBER "shared_generators"
+
 struct reseed_request {
     const json_t *list; /* that member, which is untrusted; NULL in snapshots of older releases */
     int images;         /* directory of CRIU's images: they say which memory a process has */

@@ -227,22 +227,44 @@ static void find_owners_in_pod(struct port_gate *gate, struct chosen_sockets *so
                               sockets->owners);
 }
 
-/* Without any listener it is refused, too: the workload may listen by the time that it passes. */
-static bool packet_may_pass(struct port_gate *gate, const struct chosen_sockets *sockets,
-                            const struct first_packet *packet)
+static bool is_own_connection(const struct chosen_sockets *sockets,
+                              const struct first_packet *packet)
 {
     for (size_t i = 0; i < sockets->count; i++) {
         const struct socket_entry *entry = chosen_socket_at(sockets, i);
-        const bool is_own = sockets->owners[i] != 0;
 
-        if (is_own && entry->state == SOCKET_SYN_SENT && entry->local_port == packet->source_port &&
+        if (sockets->owners[i] != 0 && entry->state == SOCKET_SYN_SENT &&
+            entry->local_port == packet->source_port &&
             memcmp(entry->local, packet->source, sizeof entry->local) == 0)
-            return true;
-        if (!is_own && entry->state == SOCKET_LISTENING &&
-            listener_takes(entry, packet->destination) && is_foreign_listener(gate, entry->inode))
             return true;
     }
     return false;
+}
+
+/* Whether a listener of another program may get a packet; without `foreign`, any other one. */
+static bool packet_has_listener(struct port_gate *gate, const struct chosen_sockets *sockets,
+                                const struct first_packet *packet, bool foreign)
+{
+    for (size_t i = 0; i < sockets->count; i++) {
+        const struct socket_entry *entry = chosen_socket_at(sockets, i);
+
+        if (entry->state == SOCKET_LISTENING && listener_takes(entry, packet->destination) &&
+            (sockets->owners[i] == 0 && is_foreign_listener(gate, entry->inode)) == foreign)
+            return true;
+    }
+    return false;
+}
+
+/* The listeners are read again after the packets have passed, because the workload may have begun
+ * to listen meanwhile. */
+static void look_for_leak(struct port_gate *gate, const struct first_packet *passed, size_t count)
+{
+    CLEANUP(chosen_sockets_done) struct chosen_sockets sockets = {0};
+
+    if (chosen_sockets_read(getpid(), listens_on_port, &gate->port, &sockets, NULL) < 0)
+        gate->has_leaked = true;
+    for (size_t i = 0; i < count && !gate->has_leaked; i++)
+        gate->has_leaked = packet_has_listener(gate, &sockets, &passed[i], false);
 }
 
 static void send_verdict(const struct port_gate *gate, uint32_t id, bool passes)
@@ -276,7 +298,8 @@ int port_gate_timeout(const struct port_gate *gate)
 
 void port_gate_answer(struct port_gate *gate)
 {
-    struct first_packet packets[PACKETS_AT_ONCE];
+    struct first_packet packets[PACKETS_AT_ONCE], of_others[PACKETS_AT_ONCE];
+    size_t other_count = 0;
     /* First, so that the sockets of their clients exist when the table is read. */
     const size_t count = receive_packets(gate->packets, packets);
     CLEANUP(chosen_sockets_done) struct chosen_sockets sockets = {0};
@@ -290,13 +313,20 @@ void port_gate_answer(struct port_gate *gate)
     if (gate->waiting_count == 0)
         gate->refusal_usec = clock_now_usec() + REFUSAL_MSEC * UINT64_C(1000);
     for (size_t i = 0; i < count; i++) {
-        const bool passes = packet_may_pass(gate, &sockets, &packets[i]);
+        const bool is_own = is_own_connection(&sockets, &packets[i]);
+        /* Without any listener it is refused: the workload may listen by the time that it passes.
+         */
+        const bool passes = is_own || packet_has_listener(gate, &sockets, &packets[i], true);
 
+        if (passes && !is_own)
+            of_others[other_count++] = packets[i];
         if (passes || gate->waiting_count == PORT_GATE_WAITING_MAXIMUM)
             send_verdict(gate, packets[i].id, passes);
         else
             gate->waiting[gate->waiting_count++] = packets[i].id;
     }
+    if (other_count > 0)
+        look_for_leak(gate, of_others, other_count);
 }
 
 void port_gate_open(struct port_gate *gate)

@@ -32,6 +32,9 @@ struct port_gate {
     uint64_t refusal_usec;
     uint64_t foreign[PORT_GATE_FOREIGN_MAXIMUM]; /* inodes of other programs' listeners */
     size_t foreign_count;
+    /* A client of such a program has passed while the workload listened at the same address
+     * (SO_REUSEPORT). The kernel may have given it to either. */
+    bool has_leaked;
 };
 
 #define PORT_GATE_INIT ((struct port_gate){.packets = -1, .table = -1})

@@ -182,6 +182,8 @@ json_t *capture_describe(const struct capture *capture)
     (void)json_object_set_new(
         manifest, RESEED_MEMBER,
         generator_search_describe(capture->memory.generators, capture->request->reporter));
+    (void)json_object_set_new(manifest, RESEED_SHARED_MEMBER,
+                              generator_search_name_shared(capture->memory.generators));
     if (capture->source.container)
         (void)json_object_set_new(manifest, "container", capture_container_describe(capture));
     if (capture->group.record)

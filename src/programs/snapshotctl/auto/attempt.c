@@ -199,6 +199,8 @@ static void attempt_step(struct attempt *attempt)
                     port_gate_timeout(attempt->gate));
     if (waits[0].revents || port_gate_timeout(attempt->gate) == 0)
         port_gate_answer(attempt->gate);
+    if (attempt->saves && attempt->gate->has_leaked)
+        foreground_interrupt_child(attempt->foreground);
     if (waits[1].revents)
         handle_attempt_message(attempt);
     if (waits[2].revents) {

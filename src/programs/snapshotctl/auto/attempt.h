@@ -48,6 +48,7 @@ struct attempt {
     struct foreground *foreground;
     struct port_gate *gate;
     json_t *notes;       /* gets those of the child; borrowed */
+    bool saves;          /* so it is interrupted if a client gets through the gate */
     int socket, process; /* negative: it is closed; it has ended */
     enum attempt_stage stage;
     uint64_t awake_usec;
@@ -58,7 +59,7 @@ struct attempt {
 
 #define ATTEMPT_INIT ((struct attempt){.socket = -1, .process = -1})
 
-/* `attempt` has its first three members. `flags`: enum child_flag. A signal that asks for the end
+/* `attempt` has its first four members. `flags`: enum child_flag. A signal that asks for the end
  * interrupts the child, until ATTEMPT_AWAKE or its result. */
 void attempt_start(struct attempt *attempt, unsigned flags, attempt_function *function,
                    const void *context);

@@ -127,7 +127,7 @@ static void watch_command(struct foreground *foreground)
 
 /* First, so that no workload is saved that has begun to end. Only once, because a second signal
  * would not let the child undo its work. */
-static void interrupt_child(struct foreground *foreground)
+void foreground_interrupt_child(struct foreground *foreground)
 {
     if (foreground->interrupted >= 0)
         (void)syscall(SYS_pidfd_send_signal, foreground->interrupted, SIGTERM, NULL, 0);
@@ -146,7 +146,7 @@ static void end_leftovers(struct foreground *foreground)
     if (foreground->ended ||
         workload_load_living(foreground->state, foreground->name, &workload, NULL) < 0)
         return;
-    interrupt_child(foreground);
+    foreground_interrupt_child(foreground);
     workload_signal_all(&workload, kills ? SIGKILL : SIGTERM);
 }
 
@@ -177,7 +177,7 @@ static void receive_signal(struct foreground *foreground)
     }
     (void)sigaddset(&foreground->received, number);
     if (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT) {
-        interrupt_child(foreground);
+        foreground_interrupt_child(foreground);
         foreground->ending = foreground->ending ? foreground->ending : number;
     }
     pass_to_workload(foreground, &information);

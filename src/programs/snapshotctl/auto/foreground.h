@@ -49,6 +49,9 @@ enum { FOREGROUND_OTHERS_MAXIMUM = 3 };
 void foreground_wait(struct foreground *foreground, struct pollfd *others, size_t count,
                      int timeout_msec);
 
+/* Sends SIGTERM to `interrupted`, once. */
+void foreground_interrupt_child(struct foreground *foreground);
+
 /* Before there is a workload: waits for what a killed child has left, which ends by itself. */
 void foreground_await_orphans(struct foreground *foreground);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/snapshotctl/auto/identity.h"
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +12,13 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
-#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "data/copy/sha256.h"
 #include "host/gpu/driver/devices.h"
 #include "host/gpu/driver/driver.h"
 #include "kube/auto/node-class.h"
 #include "programs/snapshotctl/auto/history.h"
+#include "programs/snapshotctl/auto/variables.h"
 #include "programs/snapshotctl/launch.h"
 
 #define PART_PROGRAM "the program"
@@ -25,34 +26,6 @@
 
 #define DIGITS_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define DIGITS_8 DIGITS_4 DIGITS_4
-
-/* The copy keeps the values of its source. docs/reference/flag.md names these groups. */
-static bool variable_differs_by_design(const char *name)
-{
-    static const char *const names[] = {
-        /* shells and their prompts */
-        "_", "SHLVL", "PWD", "OLDPWD", "PS1", "PROMPT_COMMAND", "HIST*", "LS_COLORS", "STARSHIP_*",
-        "ATUIN_*", "MAKEFLAGS", "MAKELEVEL", "MAKE_TERM*", "MFLAGS",
-        /* terminals and editors */
-        "TERM", "TERM_*", "TERMCAP", "TERMINATOR_*", "COLORTERM", "COLORFGBG", "COLUMNS", "LINES",
-        "GPG_TTY", "TMUX*", "STY", "WINDOW", "WINDOWID", "ZELLIJ*", "ALACRITTY_*", "GHOSTTY_*",
-        "GNOME_TERMINAL_*", "ITERM_*", "KITTY_*", "KONSOLE_*", "LC_TERMINAL*", "VTE_VERSION",
-        "WEZTERM_*", "WT_*", "VSCODE_*", "GIT_ASKPASS", "BROWSER",
-        /* logins and desktops */
-        "SSH_*", "SUDO_*", "MAIL", "MOTD_SHOWN", "DISPLAY", "WAYLAND_DISPLAY", "XAUTHORITY",
-        "XDG_SESSION_*", "XDG_SEAT*", "XDG_VTNR", "DBUS_SESSION_BUS_ADDRESS", "SESSION_MANAGER",
-        "KRB5CCNAME", "WSL_INTEROP",
-        /* systemd and Docker */
-        "INVOCATION_ID", "JOURNAL_STREAM", "SYSTEMD_EXEC_PID", "MANAGERPID*", "MAINPID*",
-        "NOTIFY_SOCKET", "WATCHDOG_PID", "MEMORY_PRESSURE_*", "TRIGGER_*", "HOSTNAME",
-        /* Stasis, and the credentials of its stores */
-        "STASIS_*", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",
-        "AWS_CREDENTIAL_EXPIRATION", "AWS_CONTAINER_*", "AZURE_STORAGE_KEY",
-        "AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_CONNECTION_STRING", NULL};
-
-    /* The library in the workload reads these. */
-    return !text_starts_with(name, "STASIS_GPU_") && pattern_matches_any(name, names);
-}
 
 static struct sha256_hex digest_value(const json_t *value)
 {
@@ -72,15 +45,17 @@ static void add_digest(json_t *parts, const char *name, json_t *value)
     json_decref(value);
 }
 
-static void add_variable_digests(json_t *parts, const json_t *environment)
+static void add_variable_digests(json_t *parts, const struct auto_request *request)
 {
+    const json_t *environment = request->environment;
+
     for (size_t i = 0; i < json_array_size(environment); i++) {
         const char *assignment = json_string_value(json_array_get(environment, i));
         CLEANUP(free_ptr)
         char *name = text_format("%.*s", (int)strcspn(assignment, "="), assignment);
         CLEANUP(free_ptr) char *part = text_format("the variable %s", name);
 
-        if (!variable_differs_by_design(name))
+        if (!auto_variable_is_exempt(request, name))
             add_digest(parts, part, json_build_name(assignment));
     }
 }
@@ -163,7 +138,7 @@ static json_t *describe_template(const struct auto_request *request)
         add_digest(parts, "NoNewPrivileges", json_true());
     if (workload->temporary_shm)
         add_digest(parts, "whether /dev/shm has a folder or a model", json_true());
-    add_variable_digests(parts, request->environment); /* last, for parts_compare() */
+    add_variable_digests(parts, request); /* last, for parts_compare() */
     return parts;
 }
 

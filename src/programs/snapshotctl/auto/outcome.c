@@ -54,23 +54,33 @@ static void append_cold_start(struct buffer *line, const struct auto_outcome *ou
 }
 
 /* A note ends with its code in brackets. Each start has those that are left out. */
-static void append_note_codes(struct buffer *line, const json_t *notes)
+static void append_note_codes(struct buffer *line, const struct auto_outcome *outcome)
 {
     static const char *const usual[] = {"later-changes", "name-in-use", "pipe-outside", NULL};
     json_auto_t *codes = json_array();
 
-    for (size_t i = 0; i < json_array_size(notes); i++) {
-        const char *note = json_string_value(json_array_get(notes, i)), *open = strrchr(note, '[');
+    for (size_t i = 0; i < json_array_size(outcome->notes); i++) {
+        const char *note = json_string_value(json_array_get(outcome->notes, i));
+        const char *open = strrchr(note, '[');
         CLEANUP(free_ptr)
         char *code = open && text_ends_with(note, "]")
                          ? text_format("%.*s", (int)strlen(open) - 2, open + 1)
                          : NULL;
 
-        if (!code || pattern_matches_any(code, usual) ||
-            !json_array_append_once(codes, json_string(code)))
+        if (!code || pattern_matches_any(code, usual))
             continue;
-        (void)buffer_printf(line, json_array_size(codes) == 1 ? ". Notes (--verbose): " : ", ");
-        append_flat(line, code);
+        /* These are of no use without the names in them. */
+        if (text_equal(code, "store-variables") ||
+            (text_equal(code, "randomness-shared") && !outcome->not_restored.code)) {
+            (void)buffer_printf(line, ". ");
+            append_flat(line, note);
+        } else {
+            (void)json_array_append_once(codes, json_string(code));
+        }
+    }
+    for (size_t i = 0; i < json_array_size(codes); i++) {
+        (void)buffer_printf(line, i == 0 ? ". Notes (--verbose): " : ", ");
+        append_flat(line, json_string_value(json_array_get(codes, i)));
     }
 }
 
@@ -88,7 +98,7 @@ char *auto_outcome_format(const struct auto_outcome *outcome, bool verbose)
     if (!outcome->not_restored.code && outcome->cold_seconds > 0)
         (void)buffer_printf(&line, ". Its cold start took %u s", outcome->cold_seconds);
     if (!verbose)
-        append_note_codes(&line, outcome->notes);
+        append_note_codes(&line, outcome);
     for (size_t i = 0; verbose && i < json_array_size(outcome->notes); i++) {
         (void)buffer_printf(&line, "\nnote: ");
         append_flat(&line, json_string_value(json_array_get(outcome->notes, i)));

@@ -22,8 +22,8 @@ struct auto_outcome {
     json_t *notes;
 };
 
-/* With `verbose`, each note has a further line. Otherwise the line has their codes. There is no
- * line break at the end. The caller frees the text. */
+/* With `verbose`, each note has a further line. Otherwise the line has the codes of most, and a
+ * few in full. There is no line break at the end. The caller frees the text. */
 char *auto_outcome_format(const struct auto_outcome *outcome, bool verbose);
 
 void auto_outcome_done(struct auto_outcome *outcome);

@@ -10,9 +10,10 @@
 #include "host/criu/find.h"
 #include "operations/restore/restore.h"
 #include "programs/snapshotctl/auto/retention.h"
+#include "programs/snapshotctl/auto/variables.h"
 #include "programs/snapshotctl/auto/work.h"
 
-enum { LOOK_MSEC = 20, RESTORE_SECONDS = 600, CRIU_LOG_LEVEL = 2 };
+enum { LOOK_MSEC = 20, RESTORE_SECONDS = 600, CRIU_LOG_LEVEL = 2, NAMES_MAXIMUM = 4096 };
 
 /* Without these, a save would fail only when the program is ready. */
 static int check_machine_can_save(const struct store *store, struct error *error)
@@ -45,6 +46,23 @@ static int admit_copy(void *child, const json_t *recipe, struct error *error)
     return attempt_close_gate(child, recipe, error);
 }
 
+/* Without the flag, each start would have numbers of its own. */
+static void note_shared_generators(const json_t *list, struct reporter *reporter)
+{
+    CLEANUP(buffer_done) struct buffer names = BUFFER_INIT(NAMES_MAXIMUM);
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *name = json_string_value(json_array_get(list, i));
+
+        if (name)
+            (void)buffer_printf(&names, "%s%s", names.length ? "; " : "", name);
+    }
+    if (names.length > 0)
+        reporter_notef(reporter,
+                       "Each restore repeats the random numbers of %s [randomness-shared]",
+                       names.data);
+}
+
 static int restore_version(struct attempt_child *child, struct store *store, uint64_t version,
                            struct error *error)
 {
@@ -70,10 +88,14 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
     CLEANUP(supervisor_done) struct supervisor supervisor = SUPERVISOR_INIT;
     int r = restore_run(&request, &result, &supervisor, error);
 
-    if (r == 0)
-        attempt_send_values(child, json_build("{ss si}", "name", result.workload.name, "supervisor",
-                                              (int)supervisor.pid));
-    return r;
+    if (r < 0)
+        return r;
+    note_shared_generators(result.shared_generators, &child->reporter);
+    auto_variables_note_former_keys(work->request, result.workload.root, &child->reporter);
+    auto_variables_note_shared_keys(work->request, &child->reporter);
+    attempt_send_values(child, json_build("{ss si}", "name", result.workload.name, "supervisor",
+                                          (int)supervisor.pid));
+    return 0;
 }
 
 static int restore_newest(struct attempt_child *child, struct store *store, struct error *error)

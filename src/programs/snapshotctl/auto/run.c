@@ -220,6 +220,10 @@ static void record_save(struct auto_start *start, struct attempt *attempt)
         (void)report_ending(start, &outcome->not_saved);
     else if (program_has_ended(&outcome->not_saved))
         (void)error_set(&outcome->not_saved, "workload-ended", 0, "The program has ended");
+    else if (error_is(&outcome->not_saved, "interrupted") && start->gate.has_leaked)
+        (void)error_set(&outcome->not_saved, "source-no-gate", 0,
+                        "Another program shares port %u, so this one may have had clients",
+                        start->gate.port);
 }
 
 /* Returns whether the attempt has left the program unfit to serve. The child outlives this process
@@ -229,6 +233,8 @@ static bool try_save(struct auto_start *start, struct attempt *attempt)
     uint64_t released;
     bool is_lost;
 
+    attempt->saves = true;
+    start->gate.has_leaked = false; /* to a copy that has failed */
     start_attempt(start, attempt, 0, auto_save);
     attempt_await_result(attempt);
     /* Without a gate, the program may have done work that must not be done twice. */

@@ -23,6 +23,7 @@
 #include "operations/capture/capture.h"
 #include "operations/hooks/source.h"
 #include "programs/snapshotctl/auto/retention.h"
+#include "programs/snapshotctl/auto/variables.h"
 #include "programs/snapshotctl/auto/work.h"
 
 #define CLAIM_ENTRY "source"
@@ -246,6 +247,7 @@ void auto_save(struct attempt_child *child)
     uint64_t quota = 0;
     int r = auto_work_open_store(work, &save.store, &quota, &failure);
 
+    auto_variables_note_shared_keys(work->request, &child->reporter);
     if (r == 0)
         r = save_when_ready(&save, &result, &failure);
     /* Closing would not release the lock while a child has a copy of the descriptor. */
