@@ -152,17 +152,24 @@ bool fingerprint_exists(const json_t *entry)
     return json_object_get(entry, "digest") != NULL;
 }
 
+bool fingerprint_has_time_of(const json_t *entry, int fd)
+{
+    struct stat st;
+    json_auto_t *modified = fstat(fd, &st) < 0 ? NULL : describe_time(&st);
+
+    return json_equal(modified, json_object_get(entry, "modified"));
+}
+
 bool fingerprint_may_miss_write(const json_t *entry, int fd)
 {
-    json_auto_t *inode = NULL, *modified = NULL;
+    json_auto_t *inode = NULL;
     struct stat st;
 
     if (fstat(fd, &st) < 0)
         return false;
     inode = describe_inode(&st);
-    modified = describe_time(&st);
     return json_equal(inode, json_object_get(entry, "inode")) &&
-           !json_equal(modified, json_object_get(entry, "modified"));
+           !fingerprint_has_time_of(entry, fd);
 }
 
 void fingerprint_read_ahead(const json_t *entry, int fd)

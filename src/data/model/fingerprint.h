@@ -22,6 +22,9 @@ int fingerprint_take(json_t *entry, int fd, bool has_weights, struct fingerprint
 
 bool fingerprint_exists(const json_t *entry);
 
+/* Only a fingerprint with samples has the time of its file. */
+bool fingerprint_has_time_of(const json_t *entry, int fd);
+
 /* Samples miss an edit of a few bytes. Returns whether the time of the file hints at one. */
 bool fingerprint_may_miss_write(const json_t *entry, int fd);
 

@@ -321,6 +321,7 @@ int profile_check(const json_t *profile, struct error *error)
         {.name = "modelFiles", .check = string_setting_check},
         {.name = "modelCache", .check = string_setting_check},
         {.name = "modelRevision", .check = string_setting_check},
+        {.name = "mayDiffer", .check = string_check, .is_list = true},
         {.name = "reconnects", .check = boolean_check},
         SHARED_RULES,
         {0},

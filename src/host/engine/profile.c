@@ -28,6 +28,17 @@ json_t *engine_command_patterns(void)
     return patterns;
 }
 
+bool profile_is_of_built_in_engine(const json_t *profile)
+{
+    const json_t *command = json_array_get(json_object_get(profile, "commands"), 0);
+    json_auto_t *patterns = engine_command_patterns();
+
+    for (size_t i = 0; i < json_array_size(patterns); i++)
+        if (json_equal(command, json_array_get(patterns, i)))
+            return true;
+    return false;
+}
+
 static bool names_a_profile(const char *name)
 {
     return name && !text_equal(name, ENGINE_AUTO) && !text_equal(name, ENGINE_NONE);

@@ -41,6 +41,9 @@ int profile_find(const struct engine_choice *choice, const json_t *commands, jso
 
 const char *profile_name(const json_t *profile);
 
+/* Whether it is that of vLLM or another built-in engine, or extends one. It may be NULL. */
+bool profile_is_of_built_in_engine(const json_t *profile);
+
 /* The variables with which the engine has to be started: an object of strings, or NULL. Borrowed.
  */
 const json_t *profile_variables(const json_t *profile);

@@ -10,10 +10,20 @@
 
 #include "base/proc/open-as.h"
 
-/* In a snapshot: {"binding": BOOLEAN, "files": LIST}. */
+/* In a snapshot: {"binding": BOOLEAN, "files": LIST}. The complete record of a start
+ * (start-record.h) also has the lists "paths" and "exempt" (compare-paths.h). */
 #define READ_FILES_NAME "read-files.json"
 
-enum { READ_FILES_MAXIMUM = 32768 };
+/* Member of the manifest, with a complete record: {"open": BOOLEAN}, which says whether the
+ * processes have some of its files open. */
+#define START_RECORD_MEMBER "start_record"
+
+enum { READ_FILES_MAXIMUM = 32768, READ_PATHS_MAXIMUM = 200000, READ_NAMES_MAXIMUM = 500000 };
+enum { READ_DOCUMENT_MAXIMUM = 64 << 20 };
+
+/* A restore on another machine has to read as much. Files above READ_SMALL_BYTES are hashed whole
+ * until READ_WHOLE_BYTES are used up, and by samples then. */
+enum { READ_SMALL_BYTES = 256 << 10, READ_WHOLE_BYTES = 64 << 20, READ_SAMPLES = 64 };
 
 enum read_verdict {
     READ_SAME,
@@ -26,13 +36,16 @@ enum read_verdict {
 /* Reads READ_FILES_NAME, which is untrusted. Errors: "snapshot-read", "snapshot-manifest". */
 int read_files_load(int fd, json_t **ret_document, struct error *error);
 
-/* Sets an enum read_verdict for each entry of a list. The caller must be a leaf, and keeps only the
- * rights of `opener`. Error: "system". */
-int read_files_compare(const json_t *list, const struct file_opener *opener,
+/* Sets an enum read_verdict for each entry of "files" in a document, and then for each of "paths".
+ * The caller must be a leaf, and keeps only the rights of `opener`. Error: "system". */
+int read_files_compare(const json_t *document, const struct file_opener *opener,
                        unsigned char *ret_verdicts, struct error *error);
 
 /* Returns the path without links that the file of an entry had, or NULL. The caller frees it. */
 char *read_file_real_path(const json_t *entry);
+
+/* Returns a new fingerprint that no file matches. */
+json_t *read_file_unknown(void);
 
 /* Returns the member "stamp" for an open file, or NULL if its times don't show changes. */
 json_t *read_file_stamp(int fd, const char *real);

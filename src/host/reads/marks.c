@@ -16,11 +16,17 @@ enum { MARK_TIMEOUT_MSEC = 2000 };
 
 struct marking {
     int events, root;
-    const struct mount_table *mounts;
-    bool shm;
-    mount_filter *filter;
-    const void *context;
+    const struct mount_choice *choice;
 };
+
+bool mount_choice_includes(const struct mount_choice *choice, const struct mount *mount)
+{
+    return !mount_is_pseudo(mount) &&
+           (!path_is_within(mount->point, "/dev") ||
+            (choice->shm && path_is_within(mount->point, "/dev/shm"))) &&
+           !path_is_within(mount->point, "/proc") && !path_is_within(mount->point, "/sys") &&
+           (!choice->filter || choice->filter(mount, choice->context));
+}
 
 /* An event keeps its file in use until it is handled. NFS then can't remove the folder of a file
  * that was just written and deleted, and a mounted bucket refuses to replace such a file. */
@@ -38,11 +44,7 @@ static void mark_mount(const struct marking *marking, const struct mount *mount)
     CLEANUP(free_ptr) char *link = NULL;
     CLEANUP(close_fd) int point = -1;
 
-    if (mount_is_pseudo(mount) || text_equal(mount->type, "autofs") ||
-        (path_is_within(mount->point, "/dev") &&
-         !(marking->shm && path_is_within(mount->point, "/dev/shm"))) ||
-        path_is_within(mount->point, "/proc") || path_is_within(mount->point, "/sys") ||
-        (marking->filter && !marking->filter(mount, marking->context)))
+    if (text_equal(mount->type, "autofs") || !mount_choice_includes(marking->choice, mount))
         return;
     point = file_open_in_root(marking->root, mount->point, O_PATH, 0);
     link = text_format("/proc/self/fd/%d", point);
@@ -54,7 +56,7 @@ static void mark_mount(const struct marking *marking, const struct mount *mount)
 static int mark_local_mounts_first(int socket, void *context)
 {
     const struct marking *marking = context;
-    const struct mount_table *table = marking->mounts;
+    const struct mount_table *table = marking->choice->mounts;
 
     fd_close_others(0, (const int[]){socket, marking->events, marking->root}, 3);
     for (int local = 1; local >= 0; local--)
@@ -65,10 +67,9 @@ static int mark_local_mounts_first(int socket, void *context)
 }
 
 /* A mark checks the rights of its mount point, for which a dead file server never answers. */
-void read_marks_add(int events, int root, const struct mount_table *mounts, bool shm,
-                    mount_filter *filter, const void *context)
+void read_marks_add(int events, int root, const struct mount_choice *choice)
 {
-    struct marking marking = {events, root, mounts, shm, filter, context};
+    struct marking marking = {events, root, choice};
     CLEANUP(leaf_abandon) struct leaf leaf = LEAF_INIT;
 
     if (leaf_start(mark_local_mounts_first, &marking, LEAF_DIES_WITH_PARENT, &leaf, NULL) == 0)

@@ -9,10 +9,12 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
+#include "base/basic/json-build.h"
 #include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "data/copy/digest.h"
 #include "data/model/lookup.h"
+#include "host/files/path.h"
 
 enum { TEXT_MAXIMUM = 1 << 20, SETTINGS_MAXIMUM = 64 << 10, NAMES_MAXIMUM = 4096 };
 enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings come first */
@@ -22,7 +24,7 @@ enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings 
 /* These differ between machines of one kind, or change with each run or any new package. */
 static const char *const volatile_files[] = {"/etc/hosts",
                                              "/etc/hostname",
-                                             "*resolv.conf",
+                                             "*/resolv.conf",
                                              "*/machine-id",
                                              "/etc/passwd",
                                              "/etc/group",
@@ -37,14 +39,15 @@ static const char *const volatile_files[] = {"/etc/hosts",
                                              "/run/nvidia*",
                                              "/run/stasis/*",
                                              "/var/lib/sss/*",
-                                             "*/.git/*",
                                              "*.dist-info/RECORD",
-                                             "*/stored_tokens",
-                                             "*.log",
-                                             "*.log.[0-9]*",
                                              "/var/log/*",
                                              "*.pid",
                                              NULL};
+
+static const char *const log_files[] = {"*.log", "*.log.[0-9]*", "*/nohup.out", NULL};
+
+/* Only a record that is not complete leaves these out. */
+static const char *const doubtful_files[] = {"*/.git/*", "*/stored_tokens", "*resolv.conf", NULL};
 
 static const char *const cache_files[] = {"*/.cache/*",
                                           "*/.triton/*",
@@ -52,19 +55,23 @@ static const char *const cache_files[] = {"*/.cache/*",
                                           "*/inductor_cache/*",
                                           "*/torch_compile_cache/*",
                                           "*/modelinfos/*",
+                                          "*/ComputeCache/*",
+                                          "*/.deep_gemm/*",
+                                          "*/.tilelang/*",
+                                          "/var/cache/*",
                                           NULL};
 
 /* Only a start that fills a compile cache reads these, and their updates keep compiled code valid.
  */
-static const char *const system_headers[] = {"/usr/include/*", "/usr/lib/gcc/*", NULL};
+static const char *const system_headers[] = {"/usr/include/*", "/usr/lib/gcc/*",
+                                             "/usr/libexec/gcc/*", NULL};
 
 /* A Python package may have a folder of such a name, too. */
-static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", "*/ComputeCache/*",
-                                                     NULL};
+static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", NULL};
 
 /* Poetry and uv keep whole environments in a cache, and engines keep models there. */
-static const char *const installed_files[] = {
-    "*/site-packages/*", "*/dist-packages/*", "*/models--*/*", "*.safetensors", "*.gguf", NULL};
+static const char *const package_files[] = {"*/site-packages/*", "*/dist-packages/*", NULL};
+static const char *const model_files[] = {"*/models--*/*", "*.safetensors", "*.gguf", NULL};
 
 struct read_names read_names_new(int root)
 {
@@ -103,6 +110,8 @@ enum word_role {
 /* Returns the role of the word that follows, as in `--cache-dir PATH` but not `--no-cache PATH`. */
 static enum word_role find_next_role(const char *word)
 {
+    if (text_equal(word, "HF_HOME"))
+        return WORD_NAMES_CACHE;
     return strcasestr(word, "cache") && !strchr(word, '/') && !text_starts_with(word, "--no-") &&
                    !text_starts_with(word, "--enable") && !text_starts_with(word, "--disable")
                ? WORD_NAMES_CACHE
@@ -253,12 +262,82 @@ bool read_names_differ_by_design(const struct read_names *names, const char *rea
 {
     const char *rest = NULL;
 
-    if (pattern_matches_any(real, volatile_files))
+    if (pattern_matches_any(real, volatile_files) || read_names_is_log(real) ||
+        pattern_matches_any(real, doubtful_files))
         return true;
-    if (pattern_matches_any(real, installed_files) ||
+    if (pattern_matches_any(real, package_files) || read_names_is_model(real) ||
         (json_object_get(names->named, real) && !json_object_get(names->caches, real)))
         return false;
     return pattern_matches_any(real, cache_files) || pattern_matches_any(real, system_headers) ||
            (pattern_matches_any(real, cache_files_but_python) && !text_ends_with(real, ".py")) ||
            find_nearest_folder(names->caches, real, &rest);
+}
+
+void read_names_keep_folder(struct read_names *names, const char *folder)
+{
+    const char *cache;
+    json_t *unused;
+    void *next;
+
+    json_object_foreach_safe(names->caches, next, cache, unused)
+    {
+        CLEANUP(free_ptr) char *real = read_names_resolve(names, cache);
+
+        if (real && (!real[1] || path_is_within(folder, real)))
+            (void)json_object_del(names->caches, cache);
+    }
+}
+
+json_t *read_names_list_caches(const struct read_names *names)
+{
+    json_t *list = json_array();
+
+    for (void *at = json_object_iter(names->caches); at;
+         at = json_object_iter_next(names->caches, at))
+        (void)json_array_append_new(list, json_build_name(json_object_iter_key(at)));
+    return list;
+}
+
+/* A pattern for the files in a folder also matches the folder then. */
+static bool matches_with_slash(const char *path, const char *const *patterns)
+{
+    CLEANUP(free_ptr) char *folder = text_format("%s/", path);
+
+    return pattern_matches_any(folder, patterns);
+}
+
+bool read_names_is_log(const char *path)
+{
+    return pattern_matches_any(path, log_files);
+}
+
+bool read_names_is_model(const char *path)
+{
+    return pattern_matches_any(path, model_files);
+}
+
+bool read_names_is_bytecode(const char *path)
+{
+    return strstr(path, "/__pycache__/") || text_ends_with(path, "/__pycache__");
+}
+
+bool read_names_is_in_known_cache(const char *path)
+{
+    return matches_with_slash(path, cache_files) && !matches_with_slash(path, package_files);
+}
+
+enum read_class read_names_classify(const struct read_names *names, const char *path, bool is_file)
+{
+    const char *rest = NULL;
+
+    if (pattern_matches_any(path, volatile_files))
+        return READ_EXEMPT;
+    if (strstr(path, "/models--"))
+        return READ_DOWNLOAD;
+    if (matches_with_slash(path, package_files) || (is_file && json_object_get(names->named, path)))
+        return READ_COUNTS;
+    if (matches_with_slash(path, cache_files) ||
+        (names && find_nearest_folder(names->caches, path, &rest)))
+        return is_file && read_names_is_model(path) ? READ_DOWNLOAD : READ_EXEMPT;
+    return matches_with_slash(path, system_headers) ? READ_EXEMPT : READ_COUNTS;
 }

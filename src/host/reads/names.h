@@ -41,3 +41,25 @@ char *read_names_resolve(const struct read_names *names, const char *path);
 /* Whether the file describes the machine, is a log, a pid file or a header of the system, or is in
  * a cache. */
 bool read_names_differ_by_design(const struct read_names *names, const char *real);
+
+/* The rest is for the complete record of a start, which makes fewer exceptions. */
+
+/* Forgets the caches that contain a real `folder`, which has more than a cache. */
+void read_names_keep_folder(struct read_names *names, const char *folder);
+
+/* Returns a new array with the caches that words have named. */
+json_t *read_names_list_caches(const struct read_names *names);
+
+bool read_names_is_log(const char *path);
+bool read_names_is_model(const char *path);
+bool read_names_is_bytecode(const char *path); /* Python's, for which its source stands */
+bool read_names_is_in_known_cache(const char *path);
+
+enum read_class {
+    READ_COUNTS,
+    READ_DOWNLOAD, /* a model in a cache, which a new machine may lack */
+    READ_EXEMPT,
+};
+
+/* `path` has no links. `names` may be NULL unless `is_file`. Logs are left to the caller. */
+enum read_class read_names_classify(const struct read_names *names, const char *path, bool is_file);

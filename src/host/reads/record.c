@@ -19,10 +19,6 @@
 #include "host/reads/marks.h"
 #include "host/state/file-digests.h"
 
-/* A restore on another machine has to read as much. Files above SMALL_BYTES are hashed whole until
- * WHOLE_BYTES are used up, and by samples then. */
-enum { SMALL_BYTES = 256 << 10, WHOLE_BYTES = 64 << 20, SAMPLES = 64 };
-
 #define BYTECODE_FOLDER "/__pycache__/"
 #define DELETED_SUFFIX " (deleted)"
 
@@ -30,13 +26,14 @@ struct read_record read_record_new(int root, const struct mount_table *mounts)
 {
     CLEANUP(free_ptr) char *prefix = fd_path(root);
 
-    return (struct read_record){.has_plain_paths = text_equal(prefix, "/"),
-                                .names = read_names_new(root),
-                                .mounts = mounts,
-                                .files = json_object(),
-                                .written = json_object(),
-                                .budget = {.whole_bytes = WHOLE_BYTES, .samples = SAMPLES},
-                                .since = time(NULL)};
+    return (struct read_record){
+        .has_plain_paths = text_equal(prefix, "/"),
+        .names = read_names_new(root),
+        .mounts = mounts,
+        .files = json_object(),
+        .written = json_object(),
+        .budget = {.whole_bytes = READ_WHOLE_BYTES, .samples = READ_SAMPLES},
+        .since = time(NULL)};
 }
 
 void read_record_done(struct read_record *record)
@@ -157,7 +154,7 @@ static void add_read_file(struct read_record *record, const char *real, int fd, 
     if (is_own_file(record, st))
         (void)json_object_set_new(entry, "own", json_true());
     else if (!is_module && !is_code_or_token(real, fd))
-        (void)fingerprint_take(entry, fd, st->stx_size > SMALL_BYTES, &record->budget);
+        (void)fingerprint_take(entry, fd, st->stx_size > READ_SMALL_BYTES, &record->budget);
     read_names_add_text(&record->names, pid, real, fd);
     (void)json_object_set_nocheck(record->files, real, entry);
     if (json_object_size(record->files) >= READ_FILES_MAXIMUM)
@@ -277,7 +274,7 @@ static void take_module_fingerprint(struct read_record *record, const char *real
     fd = is_link && !(st.stx_mode & S_IROTH) ? -EACCES : file_reopen(handle);
     (void)json_object_set_new(entry, "stamp", read_file_stamp(handle, real));
     if (fd >= 0)
-        (void)fingerprint_take(entry, fd, st.stx_size > SMALL_BYTES, &record->budget);
+        (void)fingerprint_take(entry, fd, st.stx_size > READ_SMALL_BYTES, &record->budget);
 }
 
 void read_record_hash_modules(struct read_record *record)

@@ -18,11 +18,14 @@
 #include "base/basic/file.h"
 #include "base/basic/ipc-document.h"
 #include "base/basic/ipc.h"
+#include "base/basic/json-build.h"
+#include "base/basic/name-list.h"
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
 #include "host/reads/compare.h"
 #include "host/reads/record.h"
+#include "host/reads/start-record.h"
 #include "host/records/workloads.h"
 
 /* A pause after each batch of events saves the workload the cost of waking this process. */
@@ -34,16 +37,20 @@ enum { EVENTS_OF_READ = 64 }; /* each has a descriptor */
 
 struct recorder {
     struct read_record record;
+    struct start_record *start; /* as long as there is one, `record` gets no events */
     struct mount_table mounts;
+    struct mount_choice choice;
     int root;           /* "/" of the workload */
     uint64_t namespace; /* of its mounts */
     int events;         /* fanotify(7); -1 once the record is incomplete */
     int listener, session;
+    int start_listener, start_session; /* for recorder_keep_tracing() */
     int earlier; /* from recorder_attach(), in memory, until a checkpoint needs it; or -1 */
 };
 
 static void recorder_done(struct recorder *recorder)
 {
+    start_record_free(recorder->start);
     read_record_done(&recorder->record);
     mount_table_done(&recorder->mounts);
 }
@@ -93,6 +100,8 @@ static void update_record(struct recorder *recorder)
     struct fanotify_event_metadata events[EVENTS_OF_READ];
     int bytes = 0;
 
+    if (recorder->start)
+        start_record_update(recorder->start);
     if (recorder->events < 0 || ioctl(recorder->events, FIONREAD, &bytes) < 0)
         return;
     for (ssize_t left = bytes; left > 0 && recorder->events >= 0;) {
@@ -106,6 +115,43 @@ static void update_record(struct recorder *recorder)
     }
 }
 
+/* The arguments and variables of the workload's processes name its caches. */
+static json_t *describe_start(struct recorder *recorder)
+{
+    CLEANUP(close_fd) int proc = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+
+    (void)name_list_read(proc, &list);
+    for (size_t i = 0; i < list.count; i++) {
+        int pid;
+
+        if (text_to_int(list.names[i], &pid) == 0 && is_workload_process(recorder, pid))
+            read_names_add_process(&recorder->record.names, pid);
+    }
+    return start_record_describe(recorder->start, &recorder->record.names);
+}
+
+/* From here on, a checkpoint finds the same record as that of a copy. */
+static void end_start_record(struct recorder *recorder)
+{
+    json_auto_t *start = NULL, *kept = json_array();
+    const json_t *files;
+
+    read_marks_add(recorder->events, recorder->root, &recorder->choice);
+    start = describe_start(recorder);
+    files = json_object_get(start, "files");
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        json_t *entry = json_array_get(files, i);
+
+        if (!json_object_get(entry, "exempt") && !json_object_get(entry, "own"))
+            (void)json_array_append(kept, entry);
+    }
+    read_record_inherit(&recorder->record, kept);
+    recorder->record.is_full |= !files;
+    start_record_free(STEAL_PTR(recorder->start));
+    close_fd(&recorder->start_session);
+}
+
 static void answer_checkpoint(struct recorder *recorder)
 {
     json_auto_t *list = NULL, *earlier = NULL;
@@ -114,9 +160,12 @@ static void answer_checkpoint(struct recorder *recorder)
     if (recorder->earlier >= 0 && read_files_load(recorder->earlier, &earlier, NULL) == 0)
         read_record_inherit(&recorder->record, json_object_get(earlier, "files"));
     close_fd(&recorder->earlier);
-    list = recorder->events < 0 || recorder->record.is_full
-               ? json_null()
-               : read_record_describe(&recorder->record);
+    if (recorder->start)
+        list = describe_start(recorder);
+    else if (recorder->events >= 0 && !recorder->record.is_full)
+        list = read_record_describe(&recorder->record);
+    else
+        list = json_null();
     close_fd(&recorder->session);
     recorder->session = accept4(recorder->listener, NULL, NULL, SOCK_CLOEXEC);
     ipc_document_send(recorder->session, list);
@@ -125,14 +174,22 @@ static void answer_checkpoint(struct recorder *recorder)
 static void record_until_end(struct recorder *recorder, int socket)
 {
     for (bool pauses = false;;) {
+        struct start_record *start = recorder->start;
+        const int events = start ? trace_descriptor(start->trace) : recorder->events;
         struct pollfd waits[] = {{.fd = socket, .events = POLLIN},
-                                 {.fd = pauses ? -1 : recorder->events, .events = POLLIN},
+                                 {.fd = pauses ? -1 : events, .events = POLLIN},
                                  {.fd = recorder->session, .events = POLLIN},
-                                 {.fd = recorder->listener, .events = POLLIN}};
-        const int quiet = recorder->record.has_new_modules ? QUIET_MSEC : -1;
+                                 {.fd = recorder->listener, .events = POLLIN},
+                                 {.fd = recorder->start_listener, .events = POLLIN},
+                                 {.fd = recorder->start_session, .events = POLLIN}};
+        const bool has_new_modules =
+            start ? start->lookups.has_new_modules : recorder->record.has_new_modules;
+        const int quiet = has_new_modules ? QUIET_MSEC : -1;
         const int ready = poll(waits, sizeof waits / sizeof *waits, pauses ? PAUSE_MSEC : quiet);
 
-        if (ready == 0 && !pauses)
+        if (ready == 0 && !pauses && start)
+            lookups_hash_modules(&start->lookups);
+        else if (ready == 0 && !pauses)
             read_record_hash_modules(&recorder->record);
         if (waits[0].revents)
             return;
@@ -143,6 +200,12 @@ static void record_until_end(struct recorder *recorder, int socket)
             close_fd(&recorder->session);
         if (waits[3].revents)
             answer_checkpoint(recorder);
+        if (waits[4].revents) {
+            recorder->start_session = accept4(recorder->start_listener, NULL, NULL, SOCK_CLOEXEC);
+            close_fd(&recorder->start_listener);
+        }
+        if (waits[5].revents)
+            end_start_record(recorder);
     }
 }
 
@@ -159,15 +222,15 @@ static int copy_into_memory(int fd)
 }
 
 /* Receives what recorder_attach() sends. */
-static int find_watched_workload(struct recorder *recorder, int socket)
+static int find_watched_workload(struct recorder *recorder, int socket, int *ret_process)
 {
-    CLEANUP(close_fd) int directory = -1, earlier = -1;
-    int fds[2];
+    CLEANUP(close_fd) int earlier = -1;
+    int fds[2], directory;
     char byte;
 
     if (ipc_receive(socket, &byte, sizeof byte, fds, 2, IPC_WAIT_FOREVER) <= 0)
         return -EPIPE;
-    directory = fds[0];
+    *ret_process = directory = fds[0];
     earlier = fds[1];
     if (earlier >= 0 && (recorder->earlier = copy_into_memory(earlier)) < 0)
         return -EIO;
@@ -181,7 +244,10 @@ static int find_watched_workload(struct recorder *recorder, int socket)
 static int run_recorder(int socket, void *context)
 {
     const struct recorder_plan *plan = context;
-    CLEANUP(recorder_done) struct recorder recorder = {.session = -1, .earlier = -1};
+    CLEANUP(recorder_done)
+    struct recorder recorder = {
+        .session = -1, .start_listener = -1, .start_session = -1, .earlier = -1};
+    CLEANUP(close_fd) int process = -1;
 
     leaf_isolate(&socket, "stasis-recorder");
     (void)dup2(STDIN_FILENO, STDERR_FILENO); /* a reader of the caller's would wait for its end */
@@ -189,12 +255,18 @@ static int run_recorder(int socket, void *context)
     /* With O_NONBLOCK, a lease of another program can't delay the opening of a file. */
     recorder.events = fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK,
                                     O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (recorder.listener < 0 || recorder.events < 0 ||
-        find_watched_workload(&recorder, socket) < 0)
+    if (recorder.listener < 0 || (recorder.events < 0 && !plan->traces_start) ||
+        find_watched_workload(&recorder, socket, &process) < 0)
         return 1;
     recorder.record = read_record_new(recorder.root, &recorder.mounts);
-    read_marks_add(recorder.events, recorder.root, &recorder.mounts, plan->shm, plan->watches,
-                   plan->context);
+    recorder.choice =
+        (struct mount_choice){&recorder.mounts, plan->shm, plan->watches, plan->context};
+    if (plan->traces_start && plan->life == LEAF_OUTLIVES_PARENT)
+        recorder.start_listener = ipc_document_listen(plan->directory, RECORDER_START_SOCKET);
+    if (plan->traces_start)
+        recorder.start = start_record_new(process, recorder.root, &recorder.choice, plan->entered);
+    else
+        read_marks_add(recorder.events, recorder.root, &recorder.choice);
     if (ipc_send(socket, "", 1, NULL, 0) == 0)
         record_until_end(&recorder, socket);
     return 0;
@@ -209,7 +281,8 @@ struct leaf recorder_start(const struct recorder_plan *plan)
     return leaf;
 }
 
-struct leaf recorder_start_for_workload(const char *state, const char *name, bool shm)
+struct leaf recorder_start_for_workload(const char *state, const char *name, bool shm,
+                                        bool traces_start)
 {
     CLEANUP(free_ptr) char *given = workload_path(state, name, "");
     CLEANUP(free_ptr) char *directory = realpath(given, NULL);
@@ -217,7 +290,16 @@ struct leaf recorder_start_for_workload(const char *state, const char *name, boo
     return recorder_start(&(struct recorder_plan){.directory = directory ? directory : given,
                                                   .name = RECORDER_SOCKET,
                                                   .life = LEAF_OUTLIVES_PARENT,
-                                                  .shm = shm});
+                                                  .shm = shm,
+                                                  .traces_start = traces_start});
+}
+
+int recorder_keep_tracing(const char *state, const char *name)
+{
+    CLEANUP(free_ptr) char *path = workload_path(state, name, RECORDER_START_SOCKET);
+    CLEANUP(close_fd) int file = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+
+    return file < 0 ? -errno : ipc_document_connect(file);
 }
 
 void recorder_attach(int socket, pid_t pid, int earlier)
@@ -236,15 +318,15 @@ void recorder_stop(int socket)
         (void)fd_wait(socket, POLLRDHUP, STOP_TIMEOUT_MSEC);
 }
 
-int recorder_ask(int socket_file, json_t **ret_list, int *ret_session)
+int recorder_ask(int socket_file, json_t **ret_record, int *ret_session)
 {
     CLEANUP(close_fd) int session = ipc_document_connect(socket_file);
     json_auto_t *list = NULL;
     int r = session < 0 ? session : ipc_document_receive(session, ANSWER_TIMEOUT_MSEC, &list);
 
-    if (r < 0 || !json_is_array(list) || json_array_size(list) > READ_FILES_MAXIMUM)
+    if (r < 0 || json_is_null(list) || json_array_size(list) > READ_FILES_MAXIMUM)
         return r < 0 ? r : -EOVERFLOW;
-    *ret_list = json_incref(list);
+    *ret_record = json_is_object(list) ? json_incref(list) : json_build("{sO}", "files", list);
     *ret_session = steal_fd(&session);
     return 0;
 }

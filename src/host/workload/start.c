@@ -199,8 +199,11 @@ static int execute_command(void *context)
     char **arguments;
     char number[16];
     struct start_failure failure;
-    int r = prepare_command(request, command->stdio, &failure.step);
+    int r;
 
+    if (command->recorder >= 0)
+        recorder_attach(command->recorder, getpid(), -1);
+    r = prepare_command(request, command->stdio, &failure.step);
     (void)umask(command->mask);
     if (r == 0) {
         failure.step = START_EXECUTION;
@@ -312,8 +315,6 @@ static int begin_command(const struct supervisor_stdio *stdio, void *context,
     reader = pair[0];
     command.stdio = stdio;
     command.error_fd = pair[1];
-    if (command.recorder >= 0)
-        recorder_attach(command.recorder, getpid(), -1);
     pid = child_start(CHILD_OWN_SESSION, execute_command, &command);
     (void)close(pair[1]);
     if (pid < 0)
@@ -472,8 +473,8 @@ static int start_and_record(struct command *command, int directory, int lock,
     if (r == 0)
         r = fault_point("run-start", error);
     if (r == 0 && request->mode == WORKLOAD_OWN_PIDS)
-        recorder =
-            recorder_start_for_workload(request->state, request->name, !request->private_shm);
+        recorder = recorder_start_for_workload(request->state, request->name, !request->private_shm,
+                                               request->traces_start);
     command->recorder = recorder.socket;
     if (r == 0)
         r = supervisor_start(&plan, supervisor, &begun, error);

@@ -26,6 +26,7 @@ struct workload_request {
     bool preload_gpu_library; /* so that its device memory can be saved by the direct path */
     /* io_uring is disabled otherwise: CRIU can't save a process that uses it */
     bool allow_io_uring;
+    bool traces_start; /* the caller has to call recorder_keep_tracing() (host/reads/recorder.h) */
     const struct supervisor_owner *owner; /* only with STDIO_LOG, which it replaces; or NULL */
 };
 

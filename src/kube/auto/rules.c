@@ -27,7 +27,7 @@ bool is_outdated_snapshot(const char *code)
         /* It is not valid for the container, its files or its node. */
         "target-template", "target-image", "target-privileges", "mount-missing", "file-changed",
         "file-missing", "model-changed", "model-missing", "driver-differs", "cpu-lacks-feature",
-        NULL};
+        "reads-unknown", NULL};
 
     return text_is_one_of(code, codes);
 }

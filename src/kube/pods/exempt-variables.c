@@ -38,15 +38,25 @@ bool variable_is_of_controller(const json_t *pod, const char *name)
     return text_starts_with(name, "GROVE_") && kube_label(pod, "grove.io/podclique");
 }
 
-bool name_may_differ(const char *patterns, const char *name)
+json_t *may_differ_list(const char *patterns)
 {
     CLEANUP(free_ptr) char *list = text_copy(patterns ? patterns : "");
+    json_t *split = json_array();
 
     for (char *rest = list, *one; (one = strtok_r(NULL, ", \n", &rest));) {
         if (text_ends_with(one, "/"))
             one[strlen(one) - 1] = 0;
-        if (fnmatch(one, name, FNM_LEADING_DIR) == 0)
-            return true;
+        (void)json_array_append_new(split, json_string(one));
     }
+    return split;
+}
+
+bool name_may_differ(const char *patterns, const char *name)
+{
+    json_auto_t *list = may_differ_list(patterns);
+
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if (fnmatch(json_string_value(json_array_get(list, i)), name, FNM_LEADING_DIR) == 0)
+            return true;
     return false;
 }

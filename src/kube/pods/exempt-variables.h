@@ -15,6 +15,10 @@ bool variable_shapes_snapshot(const char *name);
 /* Whether the controller of this pod has added it, with the pod's position among others. */
 bool variable_is_of_controller(const json_t *pod, const char *name);
 
-/* Whether a name or path matches the value of ANNOTATION_MAY_DIFFER, which may be NULL. A pattern
+/* Returns a new array with the patterns in the value of ANNOTATION_MAY_DIFFER, which may be NULL.
+ */
+json_t *may_differ_list(const char *patterns);
+
+/* Whether a name or path matches that value. A pattern
  * for a directory also matches what is in it. */
 bool name_may_differ(const char *patterns, const char *name);

@@ -38,9 +38,8 @@ typedef int capture_rehearse_function(const struct capture_rehearsal *rehearsal,
 
 /* The recorder (host/reads/recorder.h) of a container that the caller has started. */
 struct read_source {
-    int socket_file; /* -1: it has none, although it should */
-    bool (*may_differ)(const char *path, const void *context);
-    const void *context;
+    int socket_file;    /* -1: it has none, although it should */
+    json_t *may_differ; /* patterns of paths, among others */
 };
 
 struct capture_request {
@@ -58,7 +57,7 @@ struct capture_request {
     struct group_member member;
     unsigned join_seconds; /* limit for all members to start; 0: default */
     bool leave_running;
-    bool needs_own_files; /* "own-files-unknown" is an error instead of a warning */
+    bool needs_own_files; /* "own-files-unknown" and "reads-unknown" are errors, not warnings */
     enum tcp_policy tcp;
     /* limit for locking CUDA and for the time that the source is frozen; 0: default */
     unsigned timeout_seconds;

@@ -8,6 +8,7 @@
 #include "host/state/file-identity.h"
 #include "operations/capture/container.h"
 #include "operations/capture/preflight.h"
+#include "operations/capture/start-record.h"
 #include "operations/capture/steps.h"
 
 /* An object store compresses chunks instead. */
@@ -111,6 +112,8 @@ int capture_check_source(struct capture *capture, struct error *error)
         r = capture_check_own_files(capture, error);
     if (r == 0)
         r = capture_models_open(capture, error);
+    if (r == 0)
+        r = capture_start_record_check(capture, error);
     if (r == 0)
         report_warnings(capture->request, &report);
     return r;

@@ -95,6 +95,7 @@ static void exempt_recorded_files(struct capture *capture, int root,
     int branches = listing->commit ? file_open_in_root(root, path, O_PATH, 0) : -1;
 
     capture_reads_exempt(&capture->reads, root, branches);
+    capture_reads_exempt_listing(&capture->reads, root, listing->path);
     for (size_t i = 0; i < listing->count; i++)
         capture_reads_exempt(&capture->reads, root, listing->files[i].fd);
 }

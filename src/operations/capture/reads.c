@@ -3,10 +3,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
+#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "data/copy/helper.h"
 #include "data/model/fingerprint.h"
@@ -16,6 +18,7 @@
 #include "host/reads/recorder.h"
 #include "host/state/file-uses.h"
 #include "host/workload/own-files.h"
+#include "operations/capture/start-record.h"
 #include "operations/capture/steps.h"
 
 enum { LARGE_BYTES = 1 << 20 };
@@ -28,7 +31,7 @@ static bool are_reads_binding(const struct capture *capture)
 }
 
 /* -ENOENT: the source has never had a recorder. */
-static int ask_source_recorder(struct capture *capture, json_t **ret_list)
+static int ask_source_recorder(struct capture *capture, json_t **ret_record)
 {
     const struct workload *workload = capture->source.workload;
     CLEANUP(free_ptr) char *path = NULL;
@@ -37,29 +40,57 @@ static int ask_source_recorder(struct capture *capture, json_t **ret_list)
     if (capture->request->reads && capture->request->reads->socket_file < 0)
         return -ESRCH;
     if (capture->request->reads)
-        return recorder_ask(capture->request->reads->socket_file, ret_list,
+        return recorder_ask(capture->request->reads->socket_file, ret_record,
                             &capture->reads.session);
     if (!workload || workload->mode != WORKLOAD_OWN_PIDS)
         return -ENOENT;
     path = workload_path(capture->request->state, workload->name, RECORDER_SOCKET);
     file = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    return file < 0 ? -errno : recorder_ask(file, ret_list, &capture->reads.session);
+    return file < 0 ? -errno : recorder_ask(file, ret_record, &capture->reads.session);
 }
 
-static void note_missing_record(const struct capture *capture, int result)
+/* Takes `problem`. With the flag or the label, capture_start_record_check() refuses the start. */
+static void note_missing_record(struct capture *capture, char *problem)
 {
-    if (result == -ENOENT || capture->before_hooks || !are_reads_binding(capture))
-        return;
-    if (result == -EOVERFLOW)
-        reporter_notef(capture->request->reporter,
-                       "The workload has read more than %d files, or too many at once, so a "
-                       "restore compares only its model and its open files [reads-unknown]",
-                       READ_FILES_MAXIMUM);
-    else
-        reporter_notef(capture->request->reporter,
-                       "The recorder of the workload does not answer (%s), so a restore compares "
-                       "only its model and its open files [reads-unknown]",
-                       strerror(-result));
+    const struct capture_request *request = capture->request;
+
+    capture->reads.problem = problem;
+    if (!capture->before_hooks && are_reads_binding(capture) && !request->needs_own_files &&
+        !request->reads)
+        reporter_notef(
+            request->reporter,
+            "%s, so a restore compares only its model and its open files [reads-unknown]", problem);
+}
+
+/* Returns a new reference, or NULL. */
+static json_t *receive_source_record(struct capture *capture)
+{
+    json_auto_t *record = NULL;
+    const int r = ask_source_recorder(capture, &record);
+
+    if (r == -EOVERFLOW)
+        note_missing_record(
+            capture, text_format("The workload has read more than %d files, or too many at once",
+                                 READ_FILES_MAXIMUM));
+    else if (r < 0 && r != -ENOENT)
+        note_missing_record(
+            capture,
+            text_format("The recorder of the workload does not answer (%s)", strerror(-r)));
+    else if (json_object_get(record, "problem"))
+        note_missing_record(capture, text_copy(json_member_text(record, "problem")));
+    return json_object_get(record, "files") ? json_incref(record) : NULL;
+}
+
+static json_t *index_by_real_path(const json_t *list)
+{
+    json_t *entries = json_object();
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        CLEANUP(free_ptr) char *real = read_file_real_path(json_array_get(list, i));
+
+        (void)json_object_set_nocheck(entries, real, json_array_get(list, i));
+    }
+    return entries;
 }
 
 /* A file is recorded when it is closed. One that is still open is compared as that, and a restore
@@ -72,6 +103,8 @@ static void mark_files_in_use(struct capture *capture)
         const char *real = json_object_iter_key(at);
         json_t *entry = json_object_get(capture->reads.files, real);
 
+        if (entry && capture->reads.start)
+            continue;
         if (!entry || file_uses_find(uses, real) & (FILE_USE_WRITTEN | FILE_USE_MAPPED_FOR_WRITING))
             (void)json_object_set_new_nocheck(capture->reads.files, real, json_object());
         else if (!json_object_get(entry, "changed") && !json_object_get(entry, "real"))
@@ -80,7 +113,7 @@ static void mark_files_in_use(struct capture *capture)
 }
 
 struct read_check {
-    const json_t *list;
+    const json_t *document;
     const struct file_opener *opener;
     unsigned char *verdicts; /* shared with the helper */
 };
@@ -96,35 +129,40 @@ static int run_read_check(void *context, const struct progress *progress, struct
     const struct read_check *check = context;
 
     (void)progress;
-    return read_files_compare(check->list, check->opener, check->verdicts, error);
+    return read_files_compare(check->document, check->opener, check->verdicts, error);
 }
 
 int capture_reads_take(struct capture *capture, const struct file_opener *opener,
                        struct error *error)
 {
     CLEANUP(read_check_done) struct read_check check = {0};
-    json_auto_t *list = NULL;
-    int r = ask_source_recorder(capture, &list);
+    json_auto_t *record = receive_source_record(capture), *only_files = NULL;
+    json_t *list = json_object_get(record, "files");
+    int r;
 
-    if (r < 0)
-        note_missing_record(capture, r);
-    if (r < 0 || capture->before_hooks)
+    if (!record || capture->before_hooks)
         return 0;
-    check = (struct read_check){list, opener, helper_memory(READ_FILES_MAXIMUM)};
+    only_files = json_build("{sO}", "files", list);
+    check = (struct read_check){only_files, opener, helper_memory(READ_FILES_MAXIMUM)};
     if (!check.verdicts)
         return error_set(error, "out-of-memory", ENOMEM, "Can't compare the files that were read");
     r = json_array_size(list) > 0 ? helper_run(run_read_check, &check, NULL, error) : 0;
     if (r < 0)
         return r;
-    capture->reads.files = json_object();
     for (size_t i = 0; i < json_array_size(list); i++) {
         json_t *entry = json_array_get(list, i);
-        CLEANUP(free_ptr) char *real = read_file_real_path(entry);
 
+        if (check.verdicts[i] != READ_SAME && json_object_get(entry, "rewritten"))
+            (void)json_object_set_new(entry, "differs", json_true());
         if (check.verdicts[i] == READ_CHANGED || check.verdicts[i] == READ_SAMPLED)
             (void)json_object_set_new(entry, "changed",
                                       json_boolean(check.verdicts[i] == READ_CHANGED));
-        (void)json_object_set_nocheck(capture->reads.files, real, entry);
+    }
+    capture->reads.files = index_by_real_path(list);
+    if (json_object_get(record, "paths")) {
+        capture->reads.start = json_incref(record);
+        capture->reads.paths = index_by_real_path(json_object_get(record, "paths"));
+        capture_start_record_prepare(capture, opener->root);
     }
     mark_files_in_use(capture);
     return 0;
@@ -135,7 +173,7 @@ enum read_history capture_reads_find(const struct capture_reads *reads, int root
     CLEANUP(free_ptr) char *real = reads->files && fd >= 0 ? model_real_path(root, fd) : NULL;
     const json_t *entry = json_object_get(reads->files, real);
 
-    if (!entry)
+    if (!entry || (json_object_get(entry, "unread") && !json_object_get(entry, "open")))
         return HISTORY_UNKNOWN;
     if (!fingerprint_exists(entry))
         return HISTORY_USED;
@@ -162,6 +200,7 @@ void capture_reads_exempt(struct capture_reads *reads, int root, int fd)
     CLEANUP(free_ptr) char *real = reads->files && fd >= 0 ? model_real_path(root, fd) : NULL;
     json_t *files = real ? reads->files : NULL, *entry = json_object_get(files, real);
 
+    (void)json_object_set_new(json_object_get(reads->paths, real), "exempt", json_true());
     if (entry)
         (void)json_object_set_new(entry, "exempt", json_true());
     for (void *at = entry ? NULL : json_object_iter(files); at;
@@ -170,9 +209,17 @@ void capture_reads_exempt(struct capture_reads *reads, int root, int fd)
             (void)json_object_set_new(json_object_iter_value(at), "exempt", json_true());
 }
 
-static json_t *list_counted_files(const struct capture *capture, struct similar_notes *changed)
+void capture_reads_exempt_listing(struct capture_reads *reads, int root, const char *folder)
 {
-    const struct read_source *source = capture->request->reads;
+    CLEANUP(close_fd) int fd = reads->paths ? file_open_in_root(root, folder, O_PATH, 0) : -1;
+    CLEANUP(free_ptr) char *real = fd < 0 ? NULL : model_real_path(root, fd);
+
+    (void)json_object_del(json_object_get(reads->paths, real), "names");
+}
+
+static json_t *describe_counted_files(const struct capture *capture)
+{
+    struct similar_notes changed = {0};
     json_t *list = json_array(), *entry;
     const char *real;
 
@@ -181,35 +228,32 @@ static json_t *list_counted_files(const struct capture *capture, struct similar_
         CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "path"));
 
         if (!fingerprint_exists(entry) || json_object_get(entry, "exempt") ||
-            own_files_contain(capture->created.own.saved, real) ||
-            (source && (source->may_differ(path, source->context) ||
-                        source->may_differ(real, source->context))))
+            own_files_contain(capture->created.own.saved, real))
             continue;
         if (json_is_true(json_object_get(entry, "changed")) && are_reads_binding(capture))
-            similar_notes_add(changed,
-                              "%s has changed since the workload read it, so a restore that finds "
-                              "it like this is refused",
-                              path);
+            similar_notes_add(&changed, READ_FILE_CHANGED_NOTE, path);
         (void)json_object_del(entry, "changed");
         (void)json_array_append(list, entry);
     }
-    return list;
+    similar_notes_report(&changed, capture->request->reporter, "file-changed");
+    return json_build("{sb so}", "binding", (int)are_reads_binding(capture), "files", list);
 }
 
 int capture_reads_save(struct capture *capture, struct error *error)
 {
     CLEANUP(free_ptr) char *text = NULL;
-    struct similar_notes changed = {0};
     json_auto_t *document = NULL;
     CLEANUP(close_fd) int fd = -1;
     int r;
 
     if (!capture->reads.files)
         return 0;
-    document = json_build("{sb so}", "binding", (int)are_reads_binding(capture), "files",
-                          list_counted_files(capture, &changed));
-    similar_notes_report(&changed, capture->request->reporter, "file-changed");
+    document = capture->reads.start ? capture_start_record_describe(capture)
+                                    : describe_counted_files(capture);
     text = json_dumps(document, JSON_COMPACT);
+    if (text && strlen(text) > READ_DOCUMENT_MAXIMUM)
+        return error_set(error, "reads-unknown", 0,
+                         "The paths that the workload has used are too long for a snapshot");
     fd = file_open_beneath(snapshot_writer_directory(capture->snapshot.writer), READ_FILES_NAME,
                            O_WRONLY | O_CREAT | O_EXCL, 0600);
     r = fd < 0 ? fd : !text ? -ENOMEM : file_write_all(fd, text, strlen(text));
@@ -221,5 +265,9 @@ int capture_reads_save(struct capture *capture, struct error *error)
 void capture_reads_done(struct capture_reads *reads)
 {
     json_decref(STEAL_PTR(reads->files));
+    json_decref(STEAL_PTR(reads->start));
+    json_decref(STEAL_PTR(reads->paths));
+    json_decref(STEAL_PTR(reads->patterns));
+    free(STEAL_PTR(reads->problem));
     close_fd(&reads->session);
 }

@@ -9,9 +9,17 @@
 
 struct capture;
 
+#define READ_FILE_CHANGED_NOTE \
+    "%s has changed since the workload read it, so a restore that finds it like this is refused"
+
 struct capture_reads {
     json_t *files; /* entries by their real paths; NULL: there is no record */
-    int session;   /* with the recorder, or -1 */
+    /* Only for the complete record of a start (start-record.h): */
+    json_t *start;    /* as the recorder has sent it */
+    json_t *paths;    /* its further entries, like `files` */
+    json_t *patterns; /* of the paths that may differ */
+    char *problem;    /* why there is no record, or NULL */
+    int session;      /* with the recorder, or -1 */
 };
 
 enum read_history {
@@ -36,6 +44,9 @@ json_t *capture_reads_list_large(const struct capture_reads *reads, const char *
 /* Leaves a file or the files below a folder out of the snapshot's list, because they are compared
  * in another way. */
 void capture_reads_exempt(struct capture_reads *reads, int root, int fd);
+
+/* The same only for the names in a folder. */
+void capture_reads_exempt_listing(struct capture_reads *reads, int root, const char *folder);
 
 /* Writes the list into the snapshot, and reports the changed files. Error: "snapshot-write". */
 int capture_reads_save(struct capture *capture, struct error *error);

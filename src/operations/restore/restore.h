@@ -39,6 +39,8 @@ struct restore_options {
     bool without_gpus; /* don't restore the state on GPUs: the processes can't run then */
     /* don't verify the contents of bulk files; everything else is always checked */
     bool skip_verify;
+    /* Nobody has asked for this copy, so its snapshot needs a complete record of the start. */
+    bool replaces_start;
     bool tcp_given;
     enum tcp_policy tcp; /* used if `tcp_given`; otherwise that of the snapshot */
     struct restore_network_options network;

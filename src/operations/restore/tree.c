@@ -347,8 +347,8 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
     if (restore->own.view && has_own_shm(restore))
         forget_shm_directories(common->directories);
     if (common->reads.fd >= 0 && restore->mode == WORKLOAD_OWN_PIDS)
-        restore->recorder =
-            recorder_start_for_workload(options->state, restore->name, !has_own_shm(restore));
+        restore->recorder = recorder_start_for_workload(options->state, restore->name,
+                                                        !has_own_shm(restore), false);
     r = supervisor_start(&supervisor, &restore->supervisor, &begun, error);
     /* The other side has inherited these. With copies here, they would stay open if it dies. */
     close_fd(&restore->criu_sender);

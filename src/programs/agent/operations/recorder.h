@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records the files that a source with the label reads on its volumes (host/reads/recorder.h). */
+/* Records what the start of a source with the label uses on its volumes (host/reads/recorder.h). */
 #pragma once
 
 #include "base/basic/leaf.h"
@@ -14,7 +14,7 @@ struct source_recorder {
 /* Until source_recorder_done(), the checkpoints of the operation expect a record. */
 void source_recorder_init(struct source_recorder *recorder, struct operation *operation);
 
-/* Call it before the command starts. After a failure, the checkpoint has a note. */
+/* Call it before the command starts. After a failure, the checkpoint is refused. */
 void source_recorder_start(struct source_recorder *recorder);
 
 void source_recorder_done(struct source_recorder *recorder);

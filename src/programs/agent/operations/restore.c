@@ -68,6 +68,7 @@ struct container_restore_request operation_restore_request(struct operation *ope
                     .state = operation->settings->state_directory,
                     .reference = reference,
                     .replica = order->replica,
+                    .replaces_start = order->asks_again,
                     .timeout_seconds = operation->settings->restore_timeout_sec,
                     .hooks = {.arguments =
                                   same && operation->target_waits ? operation->arguments : NULL,

@@ -73,6 +73,7 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
         .options = {.store = store,
                     .state = invocation->root,
                     .reference = reference,
+                    .replaces_start = true,
                     .timeout_seconds = RESTORE_SECONDS,
                     .log_level = CRIU_LOG_LEVEL,
                     .hooks = {.arguments = work->request->command,

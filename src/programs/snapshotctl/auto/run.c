@@ -4,12 +4,14 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/basic/child.h"
 #include "base/basic/clock.h"
 #include "base/basic/json-member.h"
 #include "host/engine/client-port.h"
+#include "host/reads/recorder.h"
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/auto/outcome.h"
 #include "programs/snapshotctl/auto/rights.h"
@@ -25,6 +27,7 @@ struct auto_start {
     struct foreground foreground;
     uint16_t port;
     struct port_gate gate;
+    int tracing; /* from recorder_keep_tracing() */
     struct auto_outcome outcome;
     struct auto_work work;
 };
@@ -135,7 +138,7 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
     return true;
 }
 
-static int start_cold(struct auto_start *start, struct error *error)
+static int start_cold(struct auto_start *start, bool saves, struct error *error)
 {
     struct workload_request request = *start->request->workload;
     CLEANUP(workload_done) struct workload workload = WORKLOAD_INIT;
@@ -147,9 +150,12 @@ static int start_cold(struct auto_start *start, struct error *error)
     start->work.started_usec = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
     start->outcome.seconds = clock_seconds_since(start->begun_usec);
     request.owner = start->work.owner;
+    request.traces_start = saves;
     r = launch_workload(start->request->invocation, &request, &workload, &supervisor, error);
     if (r < 0)
         return r;
+    if (saves)
+        start->tracing = recorder_keep_tracing(start->state, workload.name);
     foreground_follow(&start->foreground, workload.name, supervisor.pid);
     start->work.name = start->foreground.name;
     start->work.root = workload.root;
@@ -237,6 +243,8 @@ static bool try_save(struct auto_start *start, struct attempt *attempt)
     start->gate.has_leaked = false; /* to a copy that has failed */
     start_attempt(start, attempt, 0, auto_save);
     attempt_await_result(attempt);
+    (void)shutdown(start->tracing, SHUT_RDWR); /* the child has the socket, too */
+    close_fd(&start->tracing);
     /* Without a gate, the program may have done work that must not be done twice. */
     is_lost = start->gate.packets >= 0
                   ? attempt->stage == ATTEMPT_PREPARED || is_lost_source(attempt->failure.code)
@@ -264,7 +272,7 @@ static int replace_lost_source(struct auto_start *start, struct error *error)
     foreground_await_end(foreground);
     if (!foreground->ending) {
         (void)error_set(reason, reason->code, 0, "%s. The program was started again", message);
-        r = start_cold(start, error);
+        r = start_cold(start, false, error);
     }
     port_gate_open(&start->gate);
     return r;
@@ -281,7 +289,7 @@ static int start_cold_and_save(struct auto_start *start, bool saves, struct erro
     /* The clients of another program on the port must not wait for this start. */
     if (!saves && start->gate.foreign_count > 0)
         port_gate_open(&start->gate);
-    r = start_cold(start, error);
+    r = start_cold(start, saves, error);
     if (!saves)
         port_gate_open(&start->gate);
     if (r == 0 && saves && try_save(start, &attempt))
@@ -402,6 +410,7 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
                                .begun_usec = clock_now_usec(),
                                .port = find_client_port(request),
                                .gate = PORT_GATE_INIT,
+                               .tracing = -1,
                                .outcome.notes = json_array(),
                                .work = {.request = request, .history = &start.history}};
     struct error failure = ERROR_INIT;

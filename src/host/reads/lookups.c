@@ -1,0 +1,397 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "host/reads/lookups.h"
+
+#include <elf.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "host/files/path.h"
+#include "host/reads/compare.h"
+#include "host/reads/names.h"
+#include "host/state/file-digests.h"
+
+enum { LINKS_MAXIMUM = 40 }; /* as in path_resolution(7) */
+
+/* The times of files come from a clock that is up to this much behind. */
+#define TICK_NSEC INT64_C(10000000)
+
+static int64_t read_date_nsec(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return now.tv_sec * 1000000000 + now.tv_nsec;
+}
+
+void lookups_begin_call(struct lookups *lookups, uint64_t time_nsec)
+{
+    lookups->now = read_date_nsec() - ((int64_t)clock_now_usec() * 1000 - (int64_t)time_nsec);
+}
+
+static int64_t convert_file_time(struct statx_timestamp time)
+{
+    return time.tv_sec < 0 || time.tv_sec > UINT32_MAX ? 0
+                                                       : time.tv_sec * 1000000000 + time.tv_nsec;
+}
+
+struct lookups lookups_new(int root, const struct mount_choice *choice)
+{
+    /* Pages of this array that stay unused cost nothing. */
+    return (struct lookups){.root = root,
+                            .choice = *choice,
+                            .all = allocate(READ_PATHS_MAXIMUM * sizeof(struct lookup *)),
+                            .indexes = json_object(),
+                            .budget = {READ_WHOLE_BYTES, READ_SAMPLES},
+                            .since = read_date_nsec(),
+                            .now = read_date_nsec()};
+}
+
+void lookups_done(struct lookups *lookups)
+{
+    for (size_t i = 0; i < lookups->count; i++) {
+        struct lookup *lookup = lookups->all[i];
+
+        free(lookup->path);
+        free(lookup->opened);
+        free(lookup->target);
+        json_decref(lookup->names);
+        json_decref(lookup->contents);
+        free(lookup);
+    }
+    free((void *)lookups->all);
+    json_decref(lookups->indexes);
+    error_done(&lookups->problem);
+    *lookups = (struct lookups){0};
+}
+
+static void report_unreadable_path(struct lookups *lookups, const struct lookup *lookup, int result)
+{
+    if (lookup->is_watched && !lookups->problem.code)
+        (void)error_set(&lookups->problem, "reads-unknown", result,
+                        "Root can't read %s, which the start has used", lookup->path);
+}
+
+/* Whether it may have changed since the call. A time in the future is from another clock. */
+static bool has_changed_since_call(const struct lookups *lookups, const struct lookup *lookup)
+{
+    const int64_t latest = read_date_nsec() + TICK_NSEC;
+
+    return (lookup->modified > lookups->now - TICK_NSEC && lookup->modified < latest) ||
+           (lookup->changed > lookups->now && lookup->changed < latest);
+}
+
+/* Returns a descriptor with O_PATH, or a negative errno. */
+static int examine_path(struct lookups *lookups, struct lookup *lookup)
+{
+    int fd = file_open_beneath(lookups->root, lookup->path[1] ? lookup->path + 1 : ".",
+                               O_PATH | O_NOFOLLOW, 0);
+    struct statx st = {0};
+
+    if (fd >= 0 && statx(fd, "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_BTIME, &st) < 0)
+        report_unreadable_path(lookups, lookup, -errno);
+    if (fd < 0 && fd != -ENOENT && fd != -ENOTDIR && fd != -ELOOP && fd != -ENAMETOOLONG)
+        report_unreadable_path(lookups, lookup, fd);
+    lookup->mode = st.stx_mode;
+    lookup->owner = st.stx_uid;
+    lookup->group = st.stx_gid;
+    lookup->bytes = st.stx_size;
+    lookup->modified = convert_file_time(st.stx_mtime);
+    lookup->changed = convert_file_time(st.stx_ctime);
+    lookup->born = st.stx_mask & STATX_BTIME ? convert_file_time(st.stx_btime) : 0;
+    free(STEAL_PTR(lookup->target));
+    if (S_ISLNK(lookup->mode)) {
+        char target[PATH_MAX];
+        const ssize_t length = readlinkat(fd, "", target, sizeof target);
+
+        lookup->target = text_format("%.*s", length < 0 ? 0 : (int)length, target);
+    }
+    return fd;
+}
+
+static void examine_path_again(struct lookups *lookups, struct lookup *lookup)
+{
+    int fd = examine_path(lookups, lookup);
+
+    close_fd(&fd);
+}
+
+struct lookup *lookups_find(const struct lookups *lookups, const char *path)
+{
+    const json_t *index = json_object_get(lookups->indexes, path);
+
+    return index ? lookups->all[json_integer_value(index)] : NULL;
+}
+
+/* The links of the kernel's file systems would lead elsewhere for this process. */
+static bool is_path_of_kernel(const struct lookups *lookups, const char *path)
+{
+    return path_is_within(path, "/proc") || path_is_within(path, "/sys") ||
+           (path_is_within(path, "/dev") &&
+            !(lookups->choice.shm && path_is_within(path, "/dev/shm")));
+}
+
+/* What exists is looked at only once, so a later change by another program is a difference. */
+static struct lookup *add_lookup(struct lookups *lookups, const char *path)
+{
+    struct lookup *lookup = lookups_find(lookups, path);
+
+    if (!lookup && lookups->count == READ_PATHS_MAXIMUM) {
+        (void)error_set(&lookups->problem, "reads-unknown", 0,
+                        "The start has used more than %d paths", READ_PATHS_MAXIMUM);
+        return NULL;
+    }
+    if (!lookup) {
+        const struct mount *mount = mount_table_find_path(lookups->choice.mounts, path);
+
+        lookup = allocate(sizeof *lookup);
+        lookup->path = text_copy(path);
+        lookup->is_watched = !is_path_of_kernel(lookups, path) && !read_names_is_bytecode(path) &&
+                             (!mount || mount_choice_includes(&lookups->choice, mount));
+        (void)json_object_set_new_nocheck(lookups->indexes, path,
+                                          json_integer((json_int_t)lookups->count));
+        lookups->all[lookups->count++] = lookup;
+    }
+    if (!lookup->mode && !is_path_of_kernel(lookups, path))
+        examine_path_again(lookups, lookup);
+    return lookup;
+}
+
+/* Returns the path that a step leads to, without regard to links. */
+static char *append_path_part(const char *path, const char *part, size_t length)
+{
+    const char *slash = strrchr(path, '/');
+
+    if (length == 2 && text_starts_with(part, ".."))
+        return text_format("%.*s", slash == path ? 1 : (int)(slash - path), path);
+    if (length == 1 && *part == '.')
+        return text_copy(path);
+    return text_format("%s/%.*s", path[1] ? path : "", (int)length, part);
+}
+
+/* A link of another program that is newer than the call may have had another target. Without one,
+ * nothing matches it. */
+static void note_link(struct lookups *lookups, struct lookup *link)
+{
+    if (link->uses)
+        return;
+    link->uses = LOOKUP_FOUND;
+    if (link->changed > lookups->now && has_changed_since_call(lookups, link))
+        link->uses |= LOOKUP_MISSED;
+}
+
+/* All paths of the kernel share a few lookups, because those in /proc are new for each process. */
+static const char *find_folder_of_kernel(const char *path)
+{
+    return path_is_within(path, "/proc") ? "/proc" : path_is_within(path, "/sys") ? "/sys" : NULL;
+}
+
+struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, const char *path,
+                               bool follows)
+{
+    CLEANUP(free_ptr) char *reached = text_copy(*path == '/' ? "/" : directory);
+    CLEANUP(free_ptr) char *rest = text_copy(path);
+    struct lookup *lookup = NULL;
+    unsigned links = 0;
+
+    for (const char *part = rest; *(part += strspn(part, "/"));) {
+        const size_t length = strcspn(part, "/");
+        CLEANUP(free_ptr) char *next = append_path_part(reached, part, length);
+
+        if (find_folder_of_kernel(next))
+            return add_lookup(lookups, find_folder_of_kernel(next));
+        part += length;
+        lookup = add_lookup(lookups, next);
+        if (!lookup)
+            return NULL;
+        if (lookup->target && (*part || follows) && ++links <= LINKS_MAXIMUM) {
+            CLEANUP(free_ptr) char *before = rest;
+
+            note_link(lookups, lookup);
+            part = rest = text_format("%s%s", lookup->target, part);
+            if (*rest == '/')
+                memcpy(reached, "/", sizeof "/");
+            lookup = NULL;
+        } else if (!S_ISDIR(lookup->mode) && strstr(part, "/..")) {
+            return lookup; /* the kernel has stopped here */
+        } else {
+            free(reached);
+            reached = STEAL_PTR(next);
+        }
+    }
+    if (!lookup)
+        lookup = add_lookup(lookups, reached);
+    if (lookup && links > 0 && !lookup->opened && !(lookup->uses & LOOKUP_READ))
+        lookup->opened = *path == '/' ? text_copy(path) : path_join(directory, path);
+    return lookup;
+}
+
+/* Weights and programs differ throughout if they differ at all, so samples are enough. Caches are
+ * not compared. None of them should use up the bytes that are hashed whole. */
+static bool are_samples_enough(const char *path, int fd)
+{
+    char start[SELFMAG + 1] = {0};
+
+    return read_names_is_model(path) || read_names_is_in_known_cache(path) ||
+           (pread(fd, start, SELFMAG, 0) == SELFMAG && text_equal(start, ELFMAG));
+}
+
+static json_t *take_contents(struct lookups *lookups, struct lookup *lookup, int handle)
+{
+    const bool is_large = lookup->bytes > READ_SMALL_BYTES && !text_ends_with(lookup->path, ".py");
+    struct fingerprint_budget samples = {.samples = READ_SAMPLES};
+    CLEANUP(close_fd) int fd = S_ISREG(lookup->mode) ? file_reopen(handle) : -ENOENT;
+    json_auto_t *contents = json_object();
+    bool is_sampled;
+
+    if (fd == -EACCES || fd == -EPERM)
+        report_unreadable_path(lookups, lookup, fd);
+    if (fd < 0)
+        return read_file_unknown();
+    is_sampled = is_large && are_samples_enough(lookup->path, fd);
+    (void)json_object_set_new(contents, "stamp", read_file_stamp(fd, lookup->path));
+    if (fingerprint_take(contents, fd, is_large, is_sampled ? &samples : &lookups->budget) < 0)
+        return read_file_unknown();
+    if (!is_sampled && json_object_get(contents, "samples"))
+        (void)json_object_set_new(contents, "timed", json_true());
+    return json_incref(contents);
+}
+
+json_t *lookups_renew(struct lookups *lookups, struct lookup *lookup, bool hashes)
+{
+    CLEANUP(close_fd) int handle = examine_path(lookups, lookup);
+
+    return hashes && S_ISREG(lookup->mode) ? take_contents(lookups, lookup, handle) : json_object();
+}
+
+/* The file may be written while it is hashed, so its times are read again afterwards. */
+static void take_unchanged_contents(struct lookups *lookups, struct lookup *lookup)
+{
+    const struct lookup before = *lookup;
+
+    lookup->contents = lookups_renew(lookups, lookup, true);
+    examine_path_again(lookups, lookup);
+    if (S_ISREG(lookup->mode) && lookup->modified == before.modified &&
+        lookup->bytes == before.bytes && lookup->born == before.born)
+        return;
+    json_decref(lookup->contents);
+    lookup->contents = read_file_unknown();
+}
+
+/* A server imports thousands of modules, mostly without reading their sources, so these wait for
+ * lookups_hash_modules(). */
+static void note_read(struct lookups *lookups, struct lookup *lookup)
+{
+    if (lookup->uses & LOOKUP_OWN)
+        lookup->uses |= LOOKUP_READ_BACK;
+    if (lookup->uses & (LOOKUP_OWN | LOOKUP_READ))
+        return;
+    lookup->uses |= LOOKUP_READ;
+    examine_path_again(lookups, lookup);
+    if (!lookup->mode || has_changed_since_call(lookups, lookup))
+        lookup->contents = read_file_unknown();
+    else if (text_ends_with(lookup->path, ".py"))
+        lookups->has_new_modules = true;
+    else
+        take_unchanged_contents(lookups, lookup);
+}
+
+void lookups_hash_modules(struct lookups *lookups)
+{
+    for (size_t i = 0; lookups->has_new_modules && i < lookups->count; i++)
+        if (lookups->all[i]->uses & LOOKUP_READ && !lookups->all[i]->contents)
+            take_unchanged_contents(lookups, lookups->all[i]);
+    lookups->has_new_modules = false;
+}
+
+/* The cause may also be a folder above it. */
+static void note_denial(const struct lookups *lookups, struct lookup *lookup)
+{
+    CLEANUP(free_ptr) char *path = text_copy(lookup->path);
+
+    lookup->uses |= LOOKUP_DENIED;
+    for (char *slash; (slash = strrchr(path, '/')) > path;) {
+        struct lookup *folder;
+
+        *slash = 0;
+        folder = lookups_find(lookups, path);
+        if (folder && folder->mode && !(folder->mode & S_IXOTH))
+            folder->uses |= LOOKUP_DENIED | LOOKUP_FOUND;
+    }
+}
+
+void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t result)
+{
+    /* Python only looks at a source to decide whether its compiled form is still valid. */
+    if (lookup->is_watched && result >= 0 && S_ISREG(lookup->mode) &&
+        text_ends_with(lookup->path, ".py"))
+        note_read(lookups, lookup);
+    if (lookup->uses & LOOKUP_OWN)
+        return;
+    lookup->uses |=
+        result == -ENOENT || (result < 0 && !lookup->mode) ? LOOKUP_MISSED : LOOKUP_FOUND;
+    if (result == -EACCES)
+        note_denial(lookups, lookup);
+}
+
+void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use)
+{
+    if (!(lookup->uses & LOOKUP_OWN))
+        lookup->uses |= LOOKUP_OWN | use;
+    if (lookup->uses & LOOKUP_READ && !lookup->contents)
+        take_unchanged_contents(lookups, lookup);
+    if (!is_path_of_kernel(lookups, lookup->path))
+        examine_path_again(lookups, lookup);
+}
+
+void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags)
+{
+    const bool is_new = flags & O_TRUNC || (flags & O_CREAT && flags & O_EXCL) ||
+                        (flags & O_CREAT && (lookup->uses & LOOKUP_MISSED || !lookup->mode ||
+                                             lookup->born > lookups->since - TICK_NSEC));
+
+    if (!lookup->is_watched || flags & (O_PATH | O_DIRECTORY) ||
+        (lookup->mode && !S_ISREG(lookup->mode))) {
+        lookups_note_look(lookups, lookup, 0);
+        return;
+    }
+    if (is_new)
+        lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
+    /* Many programs open their log for reading, too, without need. */
+    if ((flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC) &&
+        !(flags & O_APPEND && read_names_is_log(lookup->path)))
+        note_read(lookups, lookup);
+    if ((flags & O_ACCMODE) != O_RDONLY && !is_new)
+        lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
+}
+
+void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
+{
+    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+    CLEANUP(close_fd) int folder = -1;
+    int r;
+
+    if (!lookup->is_watched || lookup->names)
+        return;
+    folder = file_open_in_root(lookups->root, lookup->path, O_RDONLY | O_DIRECTORY, 0);
+    r = folder < 0 ? folder
+                   : name_list_read_up_to(folder, READ_NAMES_MAXIMUM - lookups->names, &list);
+    if (r == -EFBIG)
+        (void)error_set(&lookups->problem, "reads-unknown", 0,
+                        "The start has listed more than %d names, the last in %s",
+                        READ_NAMES_MAXIMUM, lookup->path);
+    else if (r < 0 && r != -ENOENT && r != -ENOTDIR)
+        report_unreadable_path(lookups, lookup, r);
+    lookup->names = json_array();
+    lookups->names += list.count;
+    for (size_t i = 0; i < list.count; i++)
+        (void)json_array_append_new(lookup->names, json_string_nocheck(list.names[i]));
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The paths that a start has used, each with what it was then. They are looked at a moment after
+ * the start has used them, so the times of a file have to show that it has not changed in between.
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stdint.h>
+#include <sys/stat.h>
+
+#include "base/basic/error.h"
+#include "data/model/fingerprint.h"
+#include "host/reads/marks.h"
+
+enum lookup_use {
+    /* Of what was there before the start. */
+    LOOKUP_MISSED = 1 << 0,
+    LOOKUP_FOUND = 1 << 1,
+    LOOKUP_DENIED = 1 << 2,
+    LOOKUP_READ = 1 << 3,
+    /* The start has created, changed or removed it. One of the next three says how it began. */
+    LOOKUP_OWN = 1 << 4,
+    LOOKUP_REPLACED = 1 << 5,
+    LOOKUP_APPENDED = 1 << 6,
+    LOOKUP_REMOVED = 1 << 7,
+    LOOKUP_READ_BACK = 1 << 8,
+};
+
+struct lookup {
+    char *path;    /* absolute, without links before its last part */
+    char *opened;  /* the path by which it was read, if that has links; or NULL */
+    unsigned uses; /* enum lookup_use */
+    bool is_watched;
+    mode_t mode; /* 0: it does not exist */
+    uid_t owner;
+    gid_t group;
+    uint64_t bytes;
+    int64_t modified, changed, born; /* nanoseconds since 1970; `born` may be 0 */
+    char *target;                    /* of a link */
+    json_t *names;                   /* of a folder that was listed */
+    json_t *contents;                /* the fingerprint, with LOOKUP_READ; NULL: not yet taken */
+};
+
+struct lookups {
+    int root;                   /* "/" of the workload; borrowed */
+    struct mount_choice choice; /* of the mounts that count */
+    struct lookup **all;
+    size_t count, names;
+    json_t *indexes; /* into `all`, by path */
+    struct fingerprint_budget budget;
+    int64_t since, now;   /* nanoseconds since 1970: the start, and the call that is handled */
+    bool has_new_modules; /* for lookups_hash_modules() */
+    struct error problem; /* why they are incomplete; "reads-unknown" */
+};
+
+struct lookups lookups_new(int root, const struct mount_choice *choice);
+void lookups_done(struct lookups *lookups);
+
+/* Call it before the functions for a system call. `time_nsec` is of CLOCK_MONOTONIC. */
+void lookups_begin_call(struct lookups *lookups, uint64_t time_nsec);
+
+/* Follows a path as the kernel has done, and notes the links on the way. `directory` is absolute
+ * and has no links. Returns NULL after a problem. */
+struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, const char *path,
+                               bool follows);
+
+/* Returns NULL if no path has led there. */
+struct lookup *lookups_find(const struct lookups *lookups, const char *path);
+
+/* `result` is that of the system call, which is 0 or more after a success. */
+void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t result);
+
+/* These are for calls that have succeeded. `flags` are those of open(2), and `use` is one of
+ * LOOKUP_REPLACED and LOOKUP_REMOVED. */
+void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags);
+void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use);
+void lookups_note_listing(struct lookups *lookups, struct lookup *lookup);
+
+/* Takes the fingerprints of Python modules, which are left out while the start imports them. */
+void lookups_hash_modules(struct lookups *lookups);
+
+/* Looks at a path again, and returns a new object with the fingerprint of what it is now. */
+json_t *lookups_renew(struct lookups *lookups, struct lookup *lookup, bool hashes);

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides what a later start has to find at each path of a start's record. That is what this start
+ * has found there, or else what it has left there. */
+#include <string.h>
+
+#include "base/basic/cleanup.h"
+#include "base/basic/json-build.h"
+#include "base/basic/text.h"
+#include "host/files/path.h"
+#include "host/reads/compare-paths.h"
+#include "host/reads/compare.h"
+#include "host/reads/start-record.h"
+
+struct start_list {
+    struct lookups *lookups;
+    const struct read_names *names;
+    json_t *files, *paths;
+    json_t *own_names; /* for each folder, those in it that the start has written */
+};
+
+static bool has_use(const struct lookup *lookup, unsigned uses)
+{
+    return (lookup->uses & uses) != 0;
+}
+
+/* A folder that the start has renamed brings files that it has not written under that path. */
+static bool is_below_own_folder(const struct lookups *lookups, const struct lookup *lookup)
+{
+    CLEANUP(free_ptr) char *path = text_copy(lookup->path);
+
+    for (char *slash; (slash = strrchr(path, '/')) > path;) {
+        const struct lookup *folder;
+
+        *slash = 0;
+        folder = lookups_find(lookups, path);
+        if (folder && has_use(folder, LOOKUP_REPLACED | LOOKUP_APPENDED))
+            return true;
+    }
+    return false;
+}
+
+static bool is_own_lookup(const struct lookups *lookups, const struct lookup *lookup)
+{
+    return has_use(lookup, LOOKUP_OWN) || is_below_own_folder(lookups, lookup);
+}
+
+static enum read_class classify_lookup(const struct start_list *list, const struct lookup *lookup,
+                                       bool is_own)
+{
+    const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
+
+    /* A log that the start reads or looks for may be its journal. */
+    if (read_names_is_log(lookup->path) && !is_read && !has_use(lookup, LOOKUP_MISSED))
+        return READ_EXEMPT;
+    if (is_own && text_ends_with(lookup->path, ".lock"))
+        return READ_EXEMPT;
+    return read_names_classify(list->names, lookup->path, S_ISREG(lookup->mode));
+}
+
+static void add_listed_names(const struct start_list *list, const struct lookup *folder,
+                             json_t *entry)
+{
+    json_t *names = json_array(), *own = json_object_get(list->own_names, folder->path);
+
+    for (size_t i = 0; i < json_array_size(folder->names); i++) {
+        const char *name = json_string_value(json_array_get(folder->names, i));
+        CLEANUP(free_ptr)
+        char *path = text_format("%s/%s", folder->path[1] ? folder->path : "", name);
+        const struct lookup *lookup = lookups_find(list->lookups, path);
+
+        if (!lookup || !has_use(lookup, LOOKUP_OWN))
+            (void)json_array_append_new(names, json_build_name(name));
+    }
+    (void)json_object_set_new(entry, "names", names);
+    if (own)
+        (void)json_object_set(entry, "written", own);
+}
+
+/* Returns NULL if nothing is expected. */
+static json_t *describe_path(const struct start_list *list, const struct lookup *lookup,
+                             bool is_own)
+{
+    const bool is_missed = has_use(lookup, LOOKUP_MISSED) && !is_own;
+    const char *type = read_path_type(is_missed ? 0 : lookup->mode);
+    json_t *entry;
+
+    /* It is a socket, a pipe or a device, or it was temporary. */
+    if (text_equal(type, READ_TYPE_NONE) && !is_missed &&
+        (lookup->mode || (is_own && !has_use(lookup, LOOKUP_MISSED | LOOKUP_REMOVED))))
+        return NULL;
+    /* Another program has removed it before it could be looked at, so nothing may match. */
+    if (!lookup->mode && !is_missed && !is_own)
+        type = READ_TYPE_UNKNOWN;
+    entry = json_build("{ss}", "type", type);
+    if (lookup->target && !is_missed)
+        (void)json_object_set_new(entry, "target", json_build_name(lookup->target));
+    if (has_use(lookup, LOOKUP_DENIED) && lookup->mode)
+        (void)json_object_set_new(entry, "rights",
+                                  read_path_rights(lookup->mode, lookup->owner, lookup->group));
+    if (lookup->names && S_ISDIR(lookup->mode))
+        add_listed_names(list, lookup, entry);
+    return entry;
+}
+
+static void set_entry_flag(json_t *entry, const char *name, bool is_set)
+{
+    if (is_set)
+        (void)json_object_set_new(entry, name, json_true());
+}
+
+static void add_list_entry(const struct start_list *list, const struct lookup *lookup,
+                           json_t *entry, enum read_class class, bool is_own)
+{
+    const bool is_file = !json_object_get(entry, "type");
+    const bool has_link = is_file && lookup->opened && class != READ_DOWNLOAD;
+
+    (void)json_object_set_new(entry, "path",
+                              json_build_name(has_link ? lookup->opened : lookup->path));
+    if (has_link)
+        (void)json_object_set_new(entry, "real", json_build_name(lookup->path));
+    /* A download may be missing, or more complete, and is otherwise compared. */
+    set_entry_flag(entry, "optional", class == READ_DOWNLOAD);
+    set_entry_flag(entry, "exempt",
+                   class == READ_EXEMPT || (class == READ_DOWNLOAD && !is_file && !lookup->target));
+    set_entry_flag(entry, "own", is_own);
+    set_entry_flag(entry, "unread",
+                   is_own && !has_use(lookup, LOOKUP_MISSED | LOOKUP_READ | LOOKUP_READ_BACK));
+    (void)json_array_append_new(is_file ? list->files : list->paths, entry);
+}
+
+static void add_lookup_to_list(const struct start_list *list, struct lookup *lookup)
+{
+    const bool is_own = is_own_lookup(list->lookups, lookup);
+    const enum read_class class = classify_lookup(list, lookup, is_own);
+    const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
+    /* It was there before the start, unless the start has moved it there with its folder. */
+    const bool was_read = lookup->contents && !is_below_own_folder(list->lookups, lookup) &&
+                          !(has_use(lookup, LOOKUP_MISSED) && is_own);
+    const bool is_log =
+        has_use(lookup, LOOKUP_APPENDED) && !is_read && !has_use(lookup, LOOKUP_MISSED);
+    json_t *entry = NULL;
+
+    if (was_read) {
+        /* If it was missing first, another program has created it during the start. */
+        entry = has_use(lookup, LOOKUP_MISSED) ? read_file_unknown() : json_copy(lookup->contents);
+        set_entry_flag(entry, "rewritten", is_own);
+    } else if (is_own) {
+        entry = lookups_renew(list->lookups, lookup, !is_log && class != READ_EXEMPT);
+        if (!S_ISREG(lookup->mode) || (class == READ_EXEMPT && !is_read))
+            json_decref(STEAL_PTR(entry));
+    }
+    if (!entry)
+        entry = describe_path(list, lookup, is_own);
+    if (entry)
+        add_list_entry(list, lookup, entry, class, is_own);
+}
+
+static void collect_own_names(const struct start_list *list, struct lookup *lookup)
+{
+    CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
+    const char *folder = *parent ? parent : "/";
+
+    json_decref(lookups_renew(list->lookups, lookup, false));
+    if (!lookup->mode)
+        return;
+    if (!json_object_get(list->own_names, folder))
+        (void)json_object_set_new_nocheck(list->own_names, folder, json_array());
+    (void)json_array_append_new(json_object_get(list->own_names, folder),
+                                json_build_name(path_name(lookup->path)));
+}
+
+json_t *start_record_describe(struct start_record *record, struct read_names *names)
+{
+    json_auto_t *files = json_array(), *paths = json_array(), *own_names = json_object();
+    struct lookups *lookups = &record->lookups;
+    const struct start_list list = {lookups, names, files, paths, own_names};
+
+    start_record_update(record);
+    if (!lookups->problem.code) {
+        read_names_resolve_caches(names);
+        read_names_keep_folder(names, record->directory);
+        lookups_hash_modules(lookups);
+    }
+    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++)
+        if (lookups->all[i]->is_watched && has_use(lookups->all[i], LOOKUP_OWN))
+            collect_own_names(&list, lookups->all[i]);
+    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++)
+        if (lookups->all[i]->is_watched && (lookups->all[i]->uses || lookups->all[i]->names))
+            add_lookup_to_list(&list, lookups->all[i]);
+    if (!lookups->problem.code && json_array_size(files) > READ_FILES_MAXIMUM)
+        (void)error_set(&lookups->problem, "reads-unknown", 0,
+                        "The start has read or written more than %d files", READ_FILES_MAXIMUM);
+    if (lookups->problem.code) {
+        CLEANUP(free_ptr) char *message = text_to_utf8(lookups->problem.message);
+
+        return json_build("{ss}", "problem", message);
+    }
+    return json_build("{sO sO so so}", "files", files, "paths", paths, "caches",
+                      read_names_list_caches(names), "directory",
+                      json_build_name(record->directory));
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The complete record of what a start depends on, for the flag and the label. It turns the events
+ * of a trace (trace.h) into lookups (lookups.h). Only the recorder (recorder.h) has one.
+ */
+#pragma once
+
+#include "host/reads/lookups.h"
+#include "host/reads/names.h"
+#include "host/reads/trace.h"
+
+struct start_record {
+    struct trace *trace; /* NULL after a problem */
+    struct lookups lookups;
+    char *directory; /* the working directory at the start, without links */
+    json_t *tasks;   /* the working directory and the open files of each */
+    json_t *first;   /* the same for the first process */
+};
+
+/* Starts to trace. `process` is the open /proc/PID of the first process, and `root` its "/", which
+ * is borrowed. `entered` is the path by which it has got its working directory, or NULL. A failure
+ * becomes the problem of the lookups. */
+struct start_record *start_record_new(int process, int root, const struct mount_choice *choice,
+                                      const char *entered);
+void start_record_free(struct start_record *record);
+
+/* Handles the events that have occurred until now. */
+void start_record_update(struct start_record *record);
+
+/* Returns a new object like READ_FILES_NAME (docs/internals/snapshot-format.md), or one with only
+ * the text "problem". It has "directory" and "caches" in place of "exempt", and its entries may
+ * have these further members:
+ *
+ *     exempt    it does not count
+ *     own       the start has created, changed or removed it
+ *     rewritten it is own, and its fingerprint is of the contents that the start has read before
+ *     unread    it is own, and the start has neither read it nor looked for it in vain
+ */
+json_t *start_record_describe(struct start_record *record, struct read_names *names);

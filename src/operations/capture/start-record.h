@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses what a restore compares of the complete record of a start (host/reads/start-record.h). */
+#pragma once
+
+#include <jansson.h>
+
+#include "base/basic/error.h"
+
+struct capture;
+
+/* Applies what the profile, the pod and the open files say to `capture->reads`. `root`: the open
+ * "/" of the workload. */
+void capture_start_record_prepare(struct capture *capture, int root);
+
+/* With the flag or the label, it refuses a start that no copy could stand for. Errors:
+ * "reads-unknown", "file-changed". */
+int capture_start_record_check(const struct capture *capture, struct error *error);
+
+/* Returns the new contents of READ_FILES_NAME, and adds START_RECORD_MEMBER to the manifest. */
+json_t *capture_start_record_describe(struct capture *capture);
