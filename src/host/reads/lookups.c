@@ -32,8 +32,9 @@ static int64_t read_date_nsec(void)
     return now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
-void lookups_begin_call(struct lookups *lookups, uint64_t time_nsec)
+void lookups_begin_call(struct lookups *lookups, uint64_t task, uint64_t time_nsec)
 {
+    lookups->task = task;
     lookups->now = read_date_nsec() - ((int64_t)clock_now_usec() * 1000 - (int64_t)time_nsec);
 }
 
@@ -286,6 +287,13 @@ static void take_unchanged_contents(struct lookups *lookups, struct lookup *look
     lookup->contents = read_file_unknown();
 }
 
+/* A task that finds what it has missed before has waited for another program to create it. */
+static void forget_own_miss(const struct lookups *lookups, struct lookup *lookup)
+{
+    if (lookup->missed_by == lookups->task && !(lookup->uses & LOOKUP_OWN))
+        lookup->uses &= ~(unsigned)LOOKUP_MISSED;
+}
+
 /* A server imports thousands of modules, mostly without reading their sources, so these wait for
  * lookups_hash_modules(). */
 static void note_read(struct lookups *lookups, struct lookup *lookup)
@@ -294,6 +302,7 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
         lookup->uses |= LOOKUP_READ_BACK;
     if (lookup->uses & (LOOKUP_OWN | LOOKUP_READ))
         return;
+    forget_own_miss(lookups, lookup);
     lookup->uses |= LOOKUP_READ;
     examine_path_again(lookups, lookup);
     if (!lookup->mode || has_changed_since_call(lookups, lookup))
@@ -336,8 +345,16 @@ void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t r
         note_read(lookups, lookup);
     if (lookup->uses & LOOKUP_OWN)
         return;
-    lookup->uses |=
-        result == -ENOENT || (result < 0 && !lookup->mode) ? LOOKUP_MISSED : LOOKUP_FOUND;
+    if (result == -ENOENT || (result < 0 && !lookup->mode)) {
+        lookup->missed_by = !(lookup->uses & LOOKUP_MISSED) || lookup->missed_by == lookups->task
+                                ? lookups->task
+                                : 0;
+        lookup->uses |= LOOKUP_MISSED;
+    } else {
+        lookup->uses |= LOOKUP_FOUND;
+    }
+    if (result >= 0)
+        forget_own_miss(lookups, lookup);
     if (result == -EACCES)
         note_denial(lookups, lookup);
 }

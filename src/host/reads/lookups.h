@@ -28,9 +28,10 @@ enum lookup_use {
 };
 
 struct lookup {
-    char *path;    /* absolute, without links before its last part */
-    char *opened;  /* the path by which it was read, if that has links; or NULL */
-    unsigned uses; /* enum lookup_use */
+    char *path;         /* absolute, without links before its last part */
+    char *opened;       /* the path by which it was read, if that has links; or NULL */
+    unsigned uses;      /* enum lookup_use */
+    uint64_t missed_by; /* the only task that has missed it, or 0 */
     bool is_watched;
     mode_t mode; /* 0: it does not exist */
     uid_t owner;
@@ -50,6 +51,7 @@ struct lookups {
     json_t *indexes; /* into `all`, by path */
     struct fingerprint_budget budget;
     int64_t since, now;   /* nanoseconds since 1970: the start, and the call that is handled */
+    uint64_t task;        /* of that call */
     bool has_new_modules; /* for lookups_hash_modules() */
     struct error problem; /* why they are incomplete; "reads-unknown" */
 };
@@ -58,7 +60,7 @@ struct lookups lookups_new(int root, const struct mount_choice *choice);
 void lookups_done(struct lookups *lookups);
 
 /* Call it before the functions for a system call. `time_nsec` is of CLOCK_MONOTONIC. */
-void lookups_begin_call(struct lookups *lookups, uint64_t time_nsec);
+void lookups_begin_call(struct lookups *lookups, uint64_t task, uint64_t time_nsec);
 
 /* Follows a path as the kernel has done, and notes the links on the way. `directory` is absolute
  * and has no links. Returns NULL after a problem. */

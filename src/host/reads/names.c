@@ -58,7 +58,6 @@ static const char *const cache_files[] = {"*/.cache/*",
                                           "*/ComputeCache/*",
                                           "*/.deep_gemm/*",
                                           "*/.tilelang/*",
-                                          "/var/cache/*",
                                           NULL};
 
 /* Only a start that fills a compile cache reads these, and their updates keep compiled code valid.

@@ -194,7 +194,7 @@ static bool handle_trace_event(const struct trace_event *event, bool has_path, v
     const json_t *task = known ? known : record->first;
     struct lookup *program = NULL;
 
-    lookups_begin_call(lookups, event->time_nsec);
+    lookups_begin_call(lookups, event->task, event->time_nsec);
     if (event->number == TRACE_NEW_TASK)
         add_traced_task(record, task, event);
     if (event->number == TRACE_EXECUTED && has_path)
