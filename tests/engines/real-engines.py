@@ -7,12 +7,14 @@ import re
 import shlex
 import shutil
 import signal
+import tempfile
+import zipfile
 
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, flip_memory
 from switcher import switch_under_load, use_programs_of_build
 
-from harness import check, contains, equal, manual, run, safetensors, stores, wait_until
+from harness import check, contains, equal, hub, manual, read, run, safetensors, stores, wait_until
 from harness.programs import SOURCE
 
 pytestmark = pytest.mark.usefixtures("own_network")
@@ -35,6 +37,39 @@ def install(machine, engine):
     machine.environment = {**os.environ, "PATH": f"{folder}/bin:{os.environ['PATH']}", "HOME": str(machine.folder),
                            "HF_HOME": str(machine.folder)}
     machine.timeout = 600
+
+
+@pytest.fixture(name="home")
+def home_with_installation(machine):
+    """Of a user who has a vLLM of their own in ~/venv, an empty cache, a hub to download from, and a bucket."""
+    runtime = stores.runtime("vllm")
+    with (tempfile.TemporaryDirectory(prefix="stasis-home.", dir="/var/lib") as name,
+          hub.serving(runtime / "model") as endpoint, stores.Minio() as minio):
+        venv, upper, work = pathlib.Path(name, "venv"), machine.folder / "upper", machine.folder / "work"
+        for folder in venv, upper, work:
+            folder.mkdir()
+        run("mount", "-t", "overlay", "-o", f"lowerdir={runtime},upperdir={upper},workdir={work}", "none", venv)
+        try:
+            (venv / "bin/vllm").write_text(read(venv / "bin/vllm").replace('HF_HUB_OFFLINE="1"', 'HF_HUB_OFFLINE="0"'))
+            machine.environment = {key: value for key, value in os.environ.items() if not key.startswith("HF_")}
+            machine.environment |= {"PATH": f"{venv}/bin:{os.environ['PATH']}", "HOME": name, "HF_ENDPOINT": endpoint}
+            machine.environment |= {**minio.environment, "STASIS_STORE": minio.url}
+            machine.timeout = 600
+            yield venv.parent
+        finally:
+            run("umount", "--lazy", venv)
+
+
+def install_plugin(machine, venv):
+    wheel = machine.folder / "greeter-1-py3-none-any.whl"
+    with zipfile.ZipFile(wheel, "w") as archive:
+        archive.writestr("greeter.py", "def register():\n    print('The plugin is loaded', flush=True)\n")
+        for name, text in {"METADATA": "Metadata-Version: 2.1\nName: greeter\nVersion: 1\n", "RECORD": "",
+                           "WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+                           "entry_points.txt": "[vllm.general_plugins]\ngreeter = greeter:register\n"}.items():
+            archive.writestr(f"greeter-1.dist-info/{name}", text)
+    pip, = venv.glob("lib/*/ensurepip/_bundled/pip-*.whl")
+    run(venv / "bin/python3.13", pip / "pip", "--isolated", "install", "--no-index", wheel, env=machine.environment)
 
 
 def commands_of(page):
@@ -111,6 +146,42 @@ def test_vllm_with_the_flag(machine):
 
     command += ["--max-model-len", "512"]
     expect_cold_once("differs in the arguments")
+
+
+def test_vllm_is_restored_until_a_plugin_is_installed(machine, home):
+    def serve(*expected, root="store"):
+        """As `vllm serve … >> vllm.log` in the home folder, with some clients. Returns the new part of the log."""
+        with (home / "vllm.log").open("a") as log:
+            begin = log.tell()
+            start = Start(machine, ["vllm", "serve", MODEL, "--enable-sleep-mode", "--port", PORT], cwd=home,
+                          stdout=log, variables={"STASIS_ROOT": str(machine.folder / root)})
+        print(start.line())
+        contains(start.line(), *expected)
+        answers = [completion(PORT) for _ in range(3)]
+        equal([answer[0]["text"] for answer in answers], [" Paris."] * 3)
+        equal(start.stop(), 0)
+        return read(home / "vllm.log")[begin:]
+
+    cache = home / ".cache/huggingface"
+    serve(", and saved ", "[snapshot-missing]")
+    check(any(cache.glob("hub/*/snapshots/*/model.safetensors")), "expected the download of the model")
+    for number in range(10):
+        if number in (2, 6):
+            run(home / "venv/bin/python3.13", home / "venv/bin/hf", "download", f"other/model-{number}",
+                env=machine.environment)
+        (home / f"client-{number}.log").write_text("3 requests")
+        (home / f"results-{number // 2}.json").write_text(json.dumps({"run": number}))
+        serve("restored auto-", "@1 ")
+    equal(len(list(cache.glob("hub/*/snapshots/*/model.safetensors"))), 3, "models in the cache")
+
+    # A new machine has the software, and nothing that a start has left.
+    for left in set(home.iterdir()) - {home / "venv"}:
+        run("rm", "-r", left)
+    serve("restored auto-", "@1 ", root="new")
+
+    install_plugin(machine, home / "venv")
+    contains(serve(", and saved ", "@2 ", "site-packages", "[file-changed]"), "The plugin is loaded")
+    serve("restored auto-", "@2 ")
 
 
 def test_a_switcher_between_two_of_vllm(machine):
