@@ -104,7 +104,7 @@ def await_stopped_attempt(start):
 
 
 def test_output_signals_and_status_are_those_of_the_program(machine):
-    for way in (", and saved ", "restored "):
+    for way in (", and saved ", "restored auto-"):
         start = start_server(machine, way, "--user", "nobody")
         equal(request("/print")[0], 200)
         start.process.send_signal(signal.SIGUSR1)
@@ -112,7 +112,7 @@ def test_output_signals_and_status_are_those_of_the_program(machine):
         request("/exit")
         equal(start.process.wait(), 7)
         equal(read(start.errors).splitlines()[1:], ["to errors"])
-    equal(start_server(machine, "restored ", "--user", "nobody").stop(), -signal.SIGTERM)
+    equal(start_server(machine, "restored auto-", "--user", "nobody").stop(), -signal.SIGTERM)
 
 
 def test_a_slow_reader_gets_all_and_a_lost_one_ends_the_program(machine):
@@ -120,7 +120,7 @@ def test_a_slow_reader_gets_all_and_a_lost_one_ends_the_program(machine):
     request("/flood")
     equal((len(start.process.stdout.read()), start.process.wait()), (1 << 20, 5))
 
-    start = start_server(machine, "restored ", stdout=subprocess.PIPE)
+    start = start_server(machine, "restored auto-", stdout=subprocess.PIPE)
     request("/flood")
     workload, = running(machine)
     start.process.terminate()
@@ -128,7 +128,7 @@ def test_a_slow_reader_gets_all_and_a_lost_one_ends_the_program(machine):
     start.process.stdout.close()
     equal(start.process.wait(), -signal.SIGTERM)
 
-    start = start_server(machine, "restored ", stdout=subprocess.PIPE)
+    start = start_server(machine, "restored auto-", stdout=subprocess.PIPE)
     start.process.stdout.close()
     request("/flood")
     equal(start.process.wait(), 128 + signal.SIGPIPE)
@@ -194,7 +194,7 @@ def test_no_setting_is_taken_for_a_variable_of_the_session(machine):
         equal(seen[name], "new", name)
     _, seen = answer_once(machine, "started cold", "dict(os.environ)", "--env", "HOSTNAME=new", variables=settings)
     equal(seen["HOSTNAME"], "new")
-    answer_once(machine, "restored ", "dict(os.environ)", "--env", "HOSTNAME=former",
+    answer_once(machine, "restored auto-", "dict(os.environ)", "--env", "HOSTNAME=former",
                 variables={**settings, "HISTSIZE": "1", "SSH_TTY": "2", "TRIGGER_UNIT": "3", "TERM_PROGRAM": "4"})
 
 
@@ -206,9 +206,9 @@ def test_the_line_names_the_keys_of_the_store_that_a_program_has(machine):
         former, renewed = ({"AWS_CREDENTIAL_EXPIRATION": f"{year}-01-01T00:00:00Z"} for year in (2098, 2099))
         line, first = answer_once(machine, ", and saved ", *options, variables=former)
         contains(line, "The user nobody gets the keys of the store in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY")
-        line, _ = answer_once(machine, "restored ", *options, variables=former)
+        line, _ = answer_once(machine, "restored auto-", *options, variables=former)
         check("former values" not in line, line)
-        line, second = answer_once(machine, "restored ", *options, variables=renewed)
+        line, second = answer_once(machine, "restored auto-", *options, variables=renewed)
         contains(line, "still has the former values of AWS_CREDENTIAL_EXPIRATION [store-variables]")
         equal(second, first)
 
@@ -221,7 +221,7 @@ def test_the_line_names_generators_that_repeat_their_numbers(machine):
     seeded = f"import ctypes; list(map(ctypes.CDLL, {list(map(str, libraries))})); random.seed(os.urandom(64))"
     for prepare, repeats in (("", False), (seeded, True)):
         _, first = answer_once(machine, ", and saved ", "random.random()", prepare=prepare)
-        line, second = answer_once(machine, "restored ", "random.random()", prepare=prepare)
+        line, second = answer_once(machine, "restored auto-", "random.random()", prepare=prepare)
         equal((first == second, "[randomness-shared]" in line), (repeats, repeats), line)
     contains(line, "NumPy", "PyTorch", "Python's random (own seed)")
 
@@ -240,7 +240,7 @@ def test_the_port_of_a_copy_that_is_being_killed_stays_closed(machine):
 
 def test_what_the_command_leaves_behind_is_ended(machine):
     command = ["sh", "-c", f"{shlex.join(vllm())}; echo not reached"]
-    for way in (", and saved ", "restored "):
+    for way in (", and saved ", "restored auto-"):
         start = Start(machine, command)
         contains(start.line(), way)
         equal(start.stop(), -signal.SIGTERM)
@@ -380,7 +380,7 @@ def test_a_program_without_a_port_says_by_a_file_that_it_is_ready(machine):
     (machine.folder / "profile.yaml").write_text(f"ready: [{{file: {{path: {machine.folder}/loaded}}}}]")
     command = ["/usr/bin/python3", "-c", "import os, time; print('loading', flush=True); open('loaded', 'w').close()\n"
                                          "while not os.path.exists('go'): time.sleep(0.01)\nprint('result')"]
-    for way, output in ((", and saved ", "loading\nresult\n"), ("restored ", "result\n")):
+    for way, output in ((", and saved ", "loading\nresult\n"), ("restored auto-", "result\n")):
         start = Start(machine, command, "--profile", "profile.yaml")
         contains(start.line(), way)
         (machine.folder / "go").touch()
@@ -418,7 +418,7 @@ def test_a_full_disk_keeps_no_start_from_serving(machine):
     namespaces.unshare(namespaces.MOUNT)
     disk = machine.folder / "disk"
     disk.mkdir()
-    run("mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", disk)
+    run("mount", "-t", "tmpfs", "-o", "size=1m,mode=755", "tmpfs", disk)
     try:
         expect_unsaved(machine, vllm(), "--root", disk, why="[disk-full]")
         run("sh", "-c", f"cat /dev/zero >{disk}/filler", check=False)
@@ -427,7 +427,7 @@ def test_a_full_disk_keeps_no_start_from_serving(machine):
         expect_saved(machine, vllm(), "--root", disk)
 
         start = Start(machine, vllm(), "--root", disk)
-        contains(start.line(), "restored ")
+        contains(start.line(), "restored auto-")
         run("sh", "-c", f"cat /dev/zero >>{disk}/filler", check=False)
         start.text()
         equal(start.stop(), 0)

@@ -48,7 +48,10 @@ class Start:
 
     def __init__(self, machine, command, *options, variables=None, before=(), **more):
         self.machine = machine
-        self.output, self.errors = (machine.folder / f"{name}.{next(numbers)}" for name in ("output", "errors"))
+        # `python -c` lists its working directory, where a new file would cost a cold start.
+        streams = machine.folder / "streams"
+        streams.mkdir(exist_ok=True)
+        self.output, self.errors = (streams / f"{name}.{next(numbers)}" for name in ("output", "errors"))
         words = [*before, program("src/programs/snapshotctl/snapshotctl"), "run", "--auto", *options, "--", *command]
         variables = {**machine.environment, "STASIS_ROOT": str(machine.folder / "store"), **(variables or {})}
         with self.output.open("w") as output, self.errors.open("w") as errors:

@@ -14,6 +14,7 @@ suites += {
   'engines/auto-caller': {'long': true, 'also': 'sanitized'},
   'engines/auto-files': {'long': true},
   'engines/auto-gpus': {},
+  'engines/auto-user': {},
   'engines/doctor-report': {},
   'engines/guides': {'long': true},
   'engines/health': {'long': true},

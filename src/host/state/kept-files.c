@@ -261,26 +261,34 @@ static int restore_missing_entries(struct restore_job *provide, int archive, str
     return r;
 }
 
+static int restore_as_creator(struct restore_job *provide, int archive, struct error *error)
+{
+    CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
+    int r = impersonate_creator(&provide->options->ids, provide->options->creator, &impersonation);
+
+    return r < 0
+               ? error_set(error, "system", r, "Can't take on the credentials of the target's user")
+               : restore_missing_entries(provide, archive, error);
+}
+
 int kept_files_restore(int archive, int root, const struct rootfs_apply_options *options,
                        bool contents, struct kept_files *made, struct error *error)
 {
     struct restore_job provide = {
         .root = root, .options = options, .contents = contents, .made = made};
-    CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
-    int r = impersonate_creator(&options->ids, options->creator, &impersonation);
+    int r = restore_as_creator(&provide, archive, error);
 
-    r = r < 0 ? error_set(error, "system", r, "Can't take on the credentials of the target's user")
-              : restore_missing_entries(&provide, archive, error);
     return r < 0 ? error_wrap(error, r, "Can't restore a file that the processes had open") : 0;
 }
 
-int kept_files_restore_some(int archive, int root, bool (*includes)(const char *, const void *),
-                            const void *context, struct kept_files *made, struct error *error)
+int kept_files_restore_some(int archive, int root, const struct credentials *creator,
+                            bool (*includes)(const char *, const void *), const void *context,
+                            struct kept_files *made, struct error *error)
 {
-    static const struct rootfs_apply_options as_saved;
+    const struct rootfs_apply_options options = {.creator = creator};
     struct restore_job provide = {
-        .root = root, .options = &as_saved, .includes = includes, .context = context, .made = made};
-    int r = restore_missing_entries(&provide, archive, error);
+        .root = root, .options = &options, .includes = includes, .context = context, .made = made};
+    int r = restore_as_creator(&provide, archive, error);
 
     return r < 0 ? error_wrap(error, r, "Can't restore a temporary file") : 0;
 }

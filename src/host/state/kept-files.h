@@ -91,9 +91,11 @@ struct kept_files {
 int kept_files_restore(int archive, int root, const struct rootfs_apply_options *options,
                        bool contents, struct kept_files *made, struct error *error);
 
-/* Does the same as root, for the entries whose path `includes` accepts. NULL: for all. */
-int kept_files_restore_some(int archive, int root, bool (*includes)(const char *, const void *),
-                            const void *context, struct kept_files *made, struct error *error);
+/* Does the same for the entries whose path `includes` accepts. NULL: for all. `creator` is a user
+ * of the machine, or NULL for root. */
+int kept_files_restore_some(int archive, int root, const struct credentials *creator,
+                            bool (*includes)(const char *, const void *), const void *context,
+                            struct kept_files *made, struct error *error);
 
 /* Removes the restored files after a failed restore, when its processes have ended. Files that were
  * changed since or are in use stay: another restore may have found them and continues with them. */

@@ -344,7 +344,7 @@ static json_t *make_printable_string(const char *text)
     return json_string(copy);
 }
 
-static json_t *command_json(const char *const *command)
+json_t *workload_command_json(const char *const *command)
 {
     json_t *array = json_array();
 
@@ -518,7 +518,7 @@ int workload_start(const struct workload_request *request, struct workload *ret_
     struct workload workload = {
         .name = text_copy(request->name),
         .mode = request->mode,
-        .command = command_json(request->command),
+        .command = workload_command_json(request->command),
         .stdio = text_copy(stdio_name(request->owner ? STDIO_INHERIT : request->stdio)),
         .private_shm = request->private_shm,
     };

@@ -43,6 +43,9 @@ int workload_start(const struct workload_request *request, struct workload *ret_
  * then, and can't be saved. Returns only after a failure, with the errors of workload_start(). */
 int workload_execute(const struct workload_request *request, struct error *error);
 
+/* Returns a command as records and snapshots have it, as a new array. */
+json_t *workload_command_json(const char *const *command);
+
 /* Fills in the pids and the start time of a workload after the supervisor has started its first
  * process. */
 int workload_describe(const struct supervisor *supervisor, const struct supervisor_begun *begun,

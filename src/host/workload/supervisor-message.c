@@ -15,8 +15,10 @@ static int send_message(int socket, const struct supervisor_message *message)
 
 int supervisor_send_begun(int socket, const struct supervisor_begun *begun)
 {
-    struct supervisor_message message = {
-        .type = SUPERVISOR_BEGUN, .root = begun->root, .main = begun->main};
+    struct supervisor_message message = {.type = SUPERVISOR_BEGUN,
+                                         .root = begun->root,
+                                         .main = begun->main,
+                                         .helper = begun->helper};
 
     return send_message(socket, &message);
 }
@@ -105,7 +107,8 @@ int supervisor_receive_begun(int socket, struct supervisor_begun *ret_begun, str
                          "The workload's supervisor ended before the workload was started");
     if (message.type == SUPERVISOR_FAILED)
         return error_unpack(&message.failure, message.length, error);
-    *ret_begun = (struct supervisor_begun){.root = message.root, .main = message.main};
+    *ret_begun = (struct supervisor_begun){
+        .root = message.root, .main = message.main, .helper = message.helper};
     return 0;
 }
 

@@ -23,7 +23,7 @@ enum { SUPERVISOR_INPUT_MAXIMUM = 4096 };
 
 struct supervisor_message {
     int type;
-    pid_t root, main;
+    pid_t root, main, helper;
     size_t length; /* bytes of the union below */
     union {
         struct error_packet failure;

@@ -281,6 +281,7 @@ int earlier_files_move(struct temporary_files *own, const struct restore *restor
                                     .earlier = &own->earlier,
                                     .saved = saved,
                                     .databases = databases};
+    CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
     struct rootfs_entry entry;
     const char *path;
     json_t *is_directory;
@@ -290,6 +291,9 @@ int earlier_files_move(struct temporary_files *own, const struct restore *restor
         comparison.end = find_last_end(restore);
     if (comparison.end <= 0)
         return 0;
+    r = restore_act_as_creator(restore, &impersonation, error);
+    if (r < 0)
+        return r;
     own->earlier = (struct earlier_files){restore->present.root, json_object(), json_object()};
     r = rootfs_reader_open(&comparison.reader, own->archive, ROOT_OF_TREE, &as_saved, error);
     while (r == 0 && (r = rootfs_reader_next(&comparison.reader, &entry, error)) > 0)

@@ -12,6 +12,15 @@
 #include "host/state/kinds.h"
 #include "operations/restore/steps.h"
 
+int restore_act_as_creator(const struct restore *restore, struct impersonation *ret,
+                           struct error *error)
+{
+    static const struct rootfs_ids same_ids;
+    int r = restore->creator ? impersonate_creator(&same_ids, restore->creator, ret) : 0;
+
+    return r < 0 ? error_set(error, "system", r, "Can't take on the credentials of the user") : 0;
+}
+
 /* The first restore on a machine may have to read a whole model. Its time limit is not meant for
  * that, so it begins anew as long as the files are being read. */
 static void report_files_read(void *context, uint64_t done, uint64_t total)

@@ -1,7 +1,7 @@
 restore_lib = static_library('restore',
   'check-addresses.c', 'check-gpus.c', 'check-ids.c', 'check-locks.c', 'check-processor.c',
   'check-writers.c', 'connections.c', 'device-memory.c', 'files.c', 'group.c', 'labels.c',
-  'check-resources.c', 'identity.c', 'later-changes.c', 'marker.c', 'tree-identity.c',
+  'check-resources.c', 'identity.c', 'later-changes.c', 'marker.c', 'tree-identity.c', 'tree-user.c',
   'interfaces.c', 'network.c', 'network-options.c', 'new-addresses.c',
   'limits.c', 'stale-connections.c', 'watches.c',
   'earlier-files.c', 'temporary-files.c',

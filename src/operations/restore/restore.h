@@ -13,7 +13,7 @@
 #include "base/basic/reporter.h"
 #include "host/criu/session.h"
 #include "host/records/workloads.h"
-#include "host/workload/supervisor.h"
+#include "host/workload/start.h"
 #include "operations/hooks/options.h"
 
 struct store;
@@ -68,6 +68,9 @@ struct restore_request {
     bool any_files;     /* restore even if files that the processes had open have changed since */
     bool append_output; /* the same for output files, at whose end the processes continue */
     const struct supervisor_owner *owner; /* or NULL */
+    /* The start that the copy replaces, or NULL. It must have that command ("target-template"), and
+     * gets no more rights than that user ("target-privileges"). */
+    const struct workload_request *instead_of;
 };
 
 struct restore_result {

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/personality.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -45,7 +46,10 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
         .work_directory = common->logs,
         .kernel_cache = common->criu.kernel_cache,
         .plugin_socket = common->gpus.plugin,
-        .personality = common->saved->personality,
+        .rights = restore->rights,
+        /* As in a container, CRIU's own memory must then not be at predictable addresses. */
+        .personality = common->saved->personality &
+                       ~(unsigned)(restore->rights ? ADDR_NO_RANDOMIZE | ADDR_COMPAT_LAYOUT : 0),
         .inherited = fds,
         .inherited_count = common->saved->replacement_count,
         .lock = common->lock,

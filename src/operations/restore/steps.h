@@ -15,6 +15,7 @@
 #include "host/criu/images/forked-pages.h"
 #include "host/criu/images/watches.h"
 #include "host/criu/session.h"
+#include "host/files/impersonation.h"
 #include "host/gpu/memory/load.h"
 #include "host/gpu/worker/group.h"
 #include "host/state/kept-files.h"
@@ -136,6 +137,11 @@ int restore_perform(struct restore *restore, struct error *error);
 
 /* Frees everything that the steps have not freed. */
 void restore_done(struct restore *restore);
+
+/* From now on this thread uses files with the rights of `creator`, if there is one. For paths that
+ * the snapshot names. Error: "system". */
+int restore_act_as_creator(const struct restore *restore, struct impersonation *ret,
+                           struct error *error);
 
 /* Opens the snapshot. Small files are verified now, bulk files while CRIU works. */
 int restore_open(struct restore *restore, struct error *error);

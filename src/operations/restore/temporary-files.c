@@ -149,8 +149,8 @@ static int create_private_files(struct temporary_files *own, struct restore *res
 
     /* Directories and logs may be missing while the first copy is still being restored. */
     if (r == 0)
-        r = kept_files_restore_some(own->archive, restore->present.root, is_common_entry, own,
-                                    &restore->kept, error);
+        r = kept_files_restore_some(own->archive, restore->present.root, restore->creator,
+                                    is_common_entry, own, &restore->kept, error);
     if (r < 0)
         return r;
     if (private_view_new(own->paths, own->marker, find_holder(own, restore), &own->view, &problem) <
@@ -214,9 +214,10 @@ void temporary_files_hide(const struct temporary_files *own, const struct restor
 int temporary_files_create(const struct temporary_files *own, struct restore *restore,
                            struct error *error)
 {
-    return own->archive < 0 ? 0
-                            : kept_files_restore_some(own->archive, restore->present.root, NULL,
-                                                      NULL, &restore->kept, error);
+    return own->archive < 0
+               ? 0
+               : kept_files_restore_some(own->archive, restore->present.root, restore->creator,
+                                         NULL, NULL, &restore->kept, error);
 }
 
 bool temporary_files_is_other_socket(const struct temporary_files *own, const char *path,

@@ -71,7 +71,9 @@ static int check_machine(struct restore *common, struct error *error)
     restore->own.marker = restore->request->marker;
     restore->mode = choose_mode(restore->request, common->saved);
     common->present = (struct restore_present_files){restore->machine, is_file_of_machine, restore};
-    r = restore_check_processor(common, error);
+    r = tree_restore_check_start(restore, error);
+    if (r == 0)
+        r = restore_check_processor(common, error);
     if (r == 0)
         r = check_saved_capabilities(common, error);
     if (r == 0)
@@ -104,6 +106,8 @@ static int check_tree(struct restore *common, struct error *error)
     int r = check_machine(common, error);
 
     if (r == 0)
+        r = tree_restore_check_own_paths(restore, error);
+    if (r == 0)
         r = temporary_files_claim(&restore->own, common, restore->mode == WORKLOAD_OWN_PIDS, error);
     if (r == 0)
         r = tree_restore_check_addresses(restore, error);
@@ -130,7 +134,9 @@ enum { NAME_TRIES = 40, NAME_PAUSE_MSEC = 50 };
 static char *choose_name(const struct tree_restore *restore, const struct workload_origin *origin)
 {
     const char *state = restore->common.options->state;
-    const char *former = restore->common.saved->name;
+    /* A user gets the log of that name, so the snapshot must not choose it. */
+    const char *former =
+        restore->common.creator ? restore->request->instead_of->name : restore->common.saved->name;
     char *saved = workload_find_saved(state, origin);
 
     if (!saved)
@@ -178,6 +184,8 @@ static int open_workload_files(struct tree_restore *restore, struct error *error
 
     if (log < 0 || fstat(log, &st) < 0)
         return error_set(error, "system", errno, "Can't open the log of %s", restore->name);
+    if (restore->common.creator && fchown(log, restore->common.creator->users[0], (gid_t)-1) < 0)
+        return error_set(error, "system", errno, "Can't give the log to its user");
     restore->log_start = (long)st.st_size;
     restore->log_mode = st.st_mode & ALLPERMS;
     restore->root_process = snapshot_open_file(restore->common.snapshot, "root-process");
@@ -223,7 +231,7 @@ static int prepare_workload(struct tree_restore *restore, struct error *error)
     if (r == 0)
         r = expect_supervisor_files(restore, error);
     if (r == 0)
-        r = restore_adapt_limits(&restore->common, NULL, true, error);
+        r = restore_adapt_limits(&restore->common, NULL, !restore->common.creator, error);
     if (r == 0)
         r = restore_keep_labels(&restore->common, error);
     return r < 0 ? r : restore_open_gpus(&restore->common, error);
@@ -236,7 +244,10 @@ static const json_t *saved_remaps(const struct restore *common)
 
 static int restore_remap_links(void *common, struct error *error)
 {
-    return remap_restore_links(saved_remaps(common), error);
+    CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
+    int r = restore_act_as_creator(common, &impersonation, error);
+
+    return r < 0 ? r : remap_restore_links(saved_remaps(common), error);
 }
 
 /* Restores missing files that the processes had open, and then the links by which CRIU finds
@@ -244,7 +255,8 @@ static int restore_remap_links(void *common, struct error *error)
 static int prepare_files(struct tree_restore *restore, struct error *error)
 {
     struct restore *common = &restore->common;
-    const struct rootfs_apply_options as_saved = {.aliases = common->aliases};
+    const struct rootfs_apply_options options = {.creator = common->creator,
+                                                 .aliases = common->aliases};
     int r = load_shared_memory(restore, error);
 
     if (r == 0)
@@ -252,7 +264,7 @@ static int prepare_files(struct tree_restore *restore, struct error *error)
     if (r < 0)
         return r;
     restore->changes_files = true;
-    r = restore_missing_files(common, common->present.root, &as_saved, error);
+    r = restore_missing_files(common, common->present.root, &options, error);
     if (r == 0)
         r = restore->own.view
                 ? private_view_call(restore->own.view, restore_remap_links, common, error)
@@ -268,6 +280,8 @@ static int prepare_tree(struct restore *common, struct error *error)
 
     if (r == 0)
         r = prepare_files(restore, error);
+    if (r == 0)
+        r = tree_restore_confine_images(restore, error);
     if (r < 0)
         return r;
     tree_restore_await_ids(restore);
@@ -350,6 +364,8 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
         restore->recorder = recorder_start_for_workload(options->state, restore->name,
                                                         !has_own_shm(restore), false);
     r = supervisor_start(&supervisor, &restore->supervisor, &begun, error);
+    if (r == 0)
+        restore->criu = begun.helper;
     /* The other side has inherited these. With copies here, they would stay open if it dies. */
     close_fd(&restore->criu_sender);
     close_fd(&restore->common.gpus.plugin);
@@ -358,8 +374,10 @@ static int start_supervisor(struct restore *common, struct criu_session **ret_se
 
 static int prepare_to_run(struct tree_restore *restore, struct error *error)
 {
-    int r = tree_restore_notify(restore, error);
+    int r = tree_restore_check_processes(restore, error);
 
+    if (r == 0)
+        r = tree_restore_notify(restore, error);
     return r < 0 || !restore->connections
                ? r
                : connections_record_continued(restore->common.options->state, restore->connections,
@@ -517,6 +535,9 @@ static void tree_restore_done(struct tree_restore *restore)
 {
     workload_done(&restore->workload);
     credentials_done(&restore->user);
+    authority_done(&restore->authority);
+    free(restore->working_directory);
+    free(restore->rights);
     leaf_abandon(&restore->recorder);
     leaf_done(&restore->port_keeper);
     temporary_files_done(&restore->own);
@@ -545,6 +566,7 @@ static struct tree_restore tree_restore_new(const struct restore_target_ops *ops
                                  .shm = -1,
                                  .criu_sender = -1,
                                  .marker = MARKER_INIT,
+                                 .authority = AUTHORITY_INIT,
                                  .recorder = LEAF_INIT,
                                  .port_keeper = LEAF_INIT,
                                  .supervisor = SUPERVISOR_INIT,

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "host/criu/sockets/image.h"
+#include "operations/restore/container/authority.h"
 #include "operations/restore/marker.h"
 #include "operations/restore/network.h"
 #include "operations/restore/steps.h"
@@ -35,7 +36,24 @@ struct tree_restore {
     struct workload workload;
     struct marker marker;
     struct credentials user; /* of its main process, if it gets a marker */
+    /* Only for a user other than root, who is `common.creator`: */
+    struct authority authority;
+    char *working_directory; /* of a cold start */
+    char *rights;            /* for CRIU, from authority_describe() */
+    pid_t criu;              /* in the pid namespace of the copy */
 };
+
+/* These keep a copy within `request->instead_of`, if there is one (tree-user.c). They are called in
+ * this order. The first one sets `common.creator`, and the second one needs `own`. Both change
+ * nothing. Errors: "target-template", "target-privileges", "criu-images", "system". */
+int tree_restore_check_start(struct tree_restore *restore, struct error *error);
+int tree_restore_check_own_paths(const struct tree_restore *restore, struct error *error);
+
+/* Adapts and checks the final images, and sets `rights`. */
+int tree_restore_confine_images(struct tree_restore *restore, struct error *error);
+
+/* Checks the processes before they run, and kills them after a failure. */
+int tree_restore_check_processes(const struct tree_restore *restore, struct error *error);
 
 /* Checks that the process ids are free, if the restore needs the same ones in the machine's pid
  * namespace. Waits a moment for zombies (check-ids.c). Error: "pid-taken". */

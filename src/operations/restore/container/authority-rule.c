@@ -116,10 +116,10 @@ int authority_check_label(const struct authority *authority, const struct creden
 int authority_check(const struct authority *authority, const struct credentials *thread,
                     uint64_t program, const char *who, struct error *error)
 {
-    int r = check_capabilities(authority, thread, program, who, error);
+    int r = check_users(authority, thread, who, error);
 
     if (r == 0)
-        r = check_users(authority, thread, who, error);
+        r = check_capabilities(authority, thread, program, who, error);
     if (r == 0)
         r = check_groups(authority, thread, who, error);
     if (r == 0)

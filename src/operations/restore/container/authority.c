@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <linux/capability.h>
 #include <linux/seccomp.h>
 #include <stdlib.h>
@@ -26,6 +27,8 @@
 #include "host/files/ids.h"
 #include "operations/restore/container/limits.h"
 #include "operations/restore/container/target.h"
+
+enum { RIGHTS_MAXIMUM = 100000 }; /* an environment variable has 128 KiB at most */
 
 static void translate_ids(const struct rootfs_ids *ids, struct credentials *credentials)
 {
@@ -49,6 +52,11 @@ int target_read_authority(struct container_restore *restore, struct error *error
         return error_wrap(error, r, "The target");
     authority->credentials = credentials_copy(&target->credentials);
     translate_ids(&target->ids, &authority->credentials);
+    authority->ids = target->ids;
+    authority->root = target->root;
+    authority->process = target->process;
+    authority->makes_devices =
+        !target->own_user_ids && credentials_have(&authority->credentials, CAP_MKNOD);
     return 0;
 }
 
@@ -125,33 +133,47 @@ static bool has_more_capabilities(const struct authority *authority,
            ~authority->credentials.capabilities[CAPABILITIES_PERMITTED];
 }
 
-static int check_thread(const struct container_restore *restore, const struct criu_threads *all,
-                        const struct criu_thread *main, const struct criu_thread *thread,
-                        struct error *error)
+static int check_thread(const struct authority *authority, int images,
+                        const struct criu_threads *all, const struct criu_thread *main,
+                        const struct criu_thread *thread, struct error *error)
 {
-    const struct authority *authority = &restore->authority;
     const struct credentials *credentials = &thread->credentials;
     CLEANUP(free_ptr) char *who = describe_thread(thread);
     uint64_t program = has_more_capabilities(authority, credentials)
-                           ? target_program_capabilities(restore, thread->process)
+                           ? authority_program_capabilities(authority, images, thread->process)
                            : 0;
     int r = authority_check(authority, credentials, program, who, error);
 
     return r < 0 ? r : check_filters(authority, all, main, thread, who, error);
 }
 
-/* Checks the deleted files of the snapshot: a process that has one open can still execute it. */
-static int check_deleted_files(const struct container_restore *restore, struct error *error)
+int authority_check_threads(const struct authority *authority, int images,
+                            const struct criu_threads *all, struct error *error)
 {
-    const struct authority *authority = &restore->authority;
+    const struct criu_thread *main = NULL;
+    int r = 0;
+
+    for (size_t i = 0; r == 0 && i < all->count; i++) {
+        const struct criu_thread *thread = &all->threads[i];
+
+        main = thread->process == thread->thread ? thread : main;
+        assert(main); /* the main thread of each process comes first */
+        r = check_thread(authority, images, all, main, thread, error);
+    }
+    return r;
+}
+
+/* Checks the deleted files of the snapshot: a process that has one open can still execute it. */
+static int check_deleted_files(const struct authority *authority, int images, struct error *error)
+{
     CLEANUP(free_ptr) struct criu_deleted_file *files = NULL;
     size_t count = 0;
-    int r = criu_images_deleted_files(restore->common.images, &files, &count, error);
+    int r = criu_images_deleted_files(images, &files, &count, error);
 
     for (size_t i = 0; r == 0 && i < count; i++) {
         uint32_t mode = files[i].mode;
 
-        if ((S_ISCHR(mode) || S_ISBLK(mode)) && !target_may_make_devices(restore))
+        if ((S_ISCHR(mode) || S_ISBLK(mode)) && !authority->makes_devices)
             r = error_set(error, "target-privileges", EPERM,
                           "The snapshot's processes have a deleted device open, which the target "
                           "could not have made");
@@ -162,6 +184,52 @@ static int check_deleted_files(const struct container_restore *restore, struct e
                           files[i].user, files[i].group);
     }
     return r;
+}
+
+static uint64_t join_permitted_sets(const struct authority *authority,
+                                    const struct criu_threads *all)
+{
+    uint64_t capabilities = authority->credentials.capabilities[CAPABILITIES_PERMITTED];
+
+    for (size_t i = 0; i < all->count; i++)
+        capabilities |= all->threads[i].credentials.capabilities[CAPABILITIES_PERMITTED];
+    return capabilities;
+}
+
+int authority_check_files(const struct authority *authority, int images,
+                          const struct criu_threads *all, struct error *error)
+{
+    int r = criu_images_check_files(images, join_permitted_sets(authority, all), error);
+
+    return r < 0 ? r : check_deleted_files(authority, images, error);
+}
+
+char *authority_describe(const struct authority *authority, const struct criu_threads *all,
+                         bool has_own_ipc)
+{
+    enum { EFFECTIVE = 1 };
+    const struct credentials *own = &authority->credentials;
+    uint64_t capabilities = own->capabilities[CAPABILITIES_PERMITTED];
+    struct buffer text = BUFFER_INIT(RIGHTS_MAXIMUM);
+    bool all_in_groups = true;
+
+    /* A program file may give this capability, which only helps to bind sockets. */
+    capabilities |= join_permitted_sets(authority, all) & UINT64_C(1) << CAP_NET_BIND_SERVICE;
+    /* System V objects get a new IPC namespace, so this capability gives no access to those of
+     * others. */
+    if (has_own_ipc)
+        capabilities |= UINT64_C(1) << CAP_IPC_OWNER;
+    if (authority->directory)
+        capabilities |= UINT64_C(1) << CAP_DAC_READ_SEARCH;
+    (void)buffer_printf(&text, "%u %u %" PRIx64, own->users[EFFECTIVE], own->groups[EFFECTIVE],
+                        capabilities);
+    /* A process without supplementary groups would keep those of CRIU. */
+    for (size_t i = 0; i < all->count; i++)
+        all_in_groups &= all->threads[i].credentials.more_group_count > 0;
+    /* Groups beyond the limit are dropped. */
+    for (size_t i = 0; all_in_groups && i < own->more_group_count; i++)
+        (void)buffer_printf(&text, " %u", own->more_groups[i]);
+    return text.data;
 }
 
 static int check_room_for_threads(const struct container_restore *restore, size_t threads,
@@ -182,10 +250,9 @@ static int check_room_for_threads(const struct container_restore *restore, size_
 int target_check_images(struct container_restore *restore, struct error *error)
 {
     CLEANUP(criu_threads_done) struct criu_threads all = CRIU_THREADS_INIT;
-    const struct criu_thread *main = NULL;
-    uint64_t capabilities = restore->authority.credentials.capabilities[CAPABILITIES_PERMITTED];
+    const bool system_v = restore->common.saved->container.system_v;
     int images = restore->common.images;
-    int r = criu_images_check_namespaces(images, restore->common.saved->container.system_v, error);
+    int r = criu_images_check_namespaces(images, system_v, error);
 
     if (r == 0)
         r = criu_images_check_removed(images, error);
@@ -193,31 +260,21 @@ int target_check_images(struct container_restore *restore, struct error *error)
         r = criu_threads_read(images, &all, error);
     if (r == 0)
         r = check_room_for_threads(restore, all.count, error);
-
-    restore->all_in_groups = r == 0;
-    for (size_t i = 0; r == 0 && i < all.count; i++) {
-        const struct criu_thread *thread = &all.threads[i];
-
-        restore->all_in_groups &= thread->credentials.more_group_count > 0;
-        main = thread->process == thread->thread ? thread : main;
-        assert(main); /* the main thread of each process comes first */
-        r = check_thread(restore, &all, main, thread, error);
-        capabilities |= thread->credentials.capabilities[CAPABILITIES_PERMITTED];
-    }
-    restore->capabilities = capabilities;
     if (r == 0)
-        r = criu_images_check_files(images, capabilities, error);
-    if (r == 0 && restore->target.own_user_ids && restore->common.saved->container.system_v)
+        r = authority_check_threads(&restore->authority, images, &all, error);
+    if (r == 0)
+        r = authority_check_files(&restore->authority, images, &all, error);
+    if (r == 0 && restore->target.own_user_ids && system_v)
         r = criu_images_check_settings(images, error);
-    if (r == 0)
-        r = check_deleted_files(restore, error);
+    /* A container that restores into itself has no other rights. */
+    if (r == 0 && !restore->request->own)
+        restore->rights = authority_describe(&restore->authority, &all, system_v);
     return r < 0 ? r : criu_threads_check_capabilities(&all, true, error);
 }
 
-static int check_live_thread(const struct container_restore *restore, int process, pid_t pid,
+static int check_live_thread(const struct authority *authority, int process, pid_t pid,
                              pid_t thread, struct error *error)
 {
-    const struct authority *authority = &restore->authority;
     CLEANUP(credentials_done) struct credentials credentials = CREDENTIALS_INIT;
     CLEANUP(free_ptr) char *path = text_format("task/%d", (int)thread);
     CLEANUP(free_ptr) char *who = text_format("Restored process %d", (int)pid);
@@ -230,9 +287,9 @@ static int check_live_thread(const struct container_restore *restore, int proces
     r = credentials_read_at(task, pid, &credentials, error);
     if (r < 0)
         return r;
-    translate_ids(&restore->target.ids, &credentials);
+    translate_ids(&authority->ids, &credentials);
     program = has_more_capabilities(authority, &credentials)
-                  ? target_live_program_capabilities(restore, process)
+                  ? authority_live_program_capabilities(authority, process)
                   : 0;
     r = authority_check(authority, &credentials, program, who, error);
     if (r == 0)
@@ -248,21 +305,27 @@ static int check_live_thread(const struct container_restore *restore, int proces
     return r;
 }
 
+int authority_check_process(const struct authority *authority, int process, pid_t pid,
+                            struct error *error)
+{
+    CLEANUP(free_ptr) pid_t *threads = NULL;
+    size_t count = 0;
+    int r = process_threads(process, &threads, &count, error);
+
+    for (size_t i = 0; r == 0 && i < count; i++)
+        r = check_live_thread(authority, process, pid, threads[i], error);
+    return r < 0 ? r : authority_check_open_files(authority, process, pid, error);
+}
+
 static int check_live_process(const struct container_restore *restore, pid_t pid,
                               struct error *error)
 {
     CLEANUP(close_fd) int process = -1;
-    CLEANUP(free_ptr) pid_t *threads = NULL;
-    size_t count = 0;
     int r = process_open(pid, &process, error);
 
     if (r == 0)
-        r = process_threads(process, &threads, &count, error);
-    for (size_t i = 0; r == 0 && i < count; i++)
-        r = check_live_thread(restore, process, pid, threads[i], error);
-    if (r == 0)
-        r = target_check_namespaces(restore, process, pid, error);
-    return r < 0 ? r : target_check_open_files(restore, process, pid, error);
+        r = authority_check_process(&restore->authority, process, pid, error);
+    return r < 0 ? r : target_check_namespaces(restore, process, pid, error);
 }
 
 int target_check_processes(const struct container_restore *restore, const struct process_tree *tree,

@@ -54,13 +54,13 @@ int target_check_namespaces(const struct container_restore *restore, int process
 
 /* Returns whether the target itself has the file open as a standard descriptor. Restored processes
  * get these instead of their own. */
-static bool is_input_or_output(const struct container_restore *restore, const struct stat *st)
+static bool is_input_or_output(const struct authority *authority, const struct stat *st)
 {
     static const char *const own[] = {"fd/0", "fd/1", "fd/2"};
     struct stat its;
 
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
-        if (fstatat(restore->target.process, own[i], &its, 0) == 0 && its.st_dev == st->st_dev &&
+        if (fstatat(authority->process, own[i], &its, 0) == 0 && its.st_dev == st->st_dev &&
             its.st_ino == st->st_ino)
             return true;
     }
@@ -80,7 +80,7 @@ static bool needs_permission(const struct stat *st)
 /* Asks the kernel whether the target's user may open a file in the way in which it is open. The
  * owner and the mode don't tell if the file has an access control list, or is on a server that maps
  * users. `name` is a link in /proc/<pid>/fd or map_files, whose mode shows how the file is open. */
-static bool may_open_again(const struct container_restore *restore, int directory, const char *name)
+static bool may_open_again(const struct authority *authority, int directory, const char *name)
 {
     CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
     CLEANUP(close_fd) int file = openat(directory, name, O_PATH | O_CLOEXEC);
@@ -88,8 +88,7 @@ static bool may_open_again(const struct container_restore *restore, int director
     int wanted;
 
     if (file < 0 || fstatat(directory, name, &link, AT_SYMLINK_NOFOLLOW) < 0 ||
-        impersonate_creator(&restore->target.ids, &restore->authority.credentials, &impersonation) <
-            0)
+        impersonate_creator(&authority->ids, &authority->credentials, &impersonation) < 0)
         return false;
     wanted = (link.st_mode & S_IRUSR ? R_OK : 0) | (link.st_mode & S_IWUSR ? W_OK : 0);
     return wanted && faccessat(file, "", wanted, AT_EMPTY_PATH | AT_EACCESS) == 0;
@@ -97,18 +96,18 @@ static bool may_open_again(const struct container_restore *restore, int director
 
 /* Returns whether the target's user may have the file open, by owner and mode only. `link` is its
  * entry in /proc. */
-static bool may_have_open(const struct container_restore *restore, const struct stat *st,
+static bool may_have_open(const struct authority *authority, const struct stat *st,
                           const struct stat *link)
 {
     mode_t rights = link->st_mode & S_IWUSR ? st->st_mode & (S_IWGRP | S_IWOTH) : st->st_mode;
-    const struct credentials *own = &restore->authority.credentials;
-    uint32_t user = id_as_inside(&restore->target.ids.users, st->st_uid);
-    uint32_t group = id_as_inside(&restore->target.ids.groups, st->st_gid);
+    const struct credentials *own = &authority->credentials;
+    uint32_t user = id_as_inside(&authority->ids.users, st->st_uid);
+    uint32_t group = id_as_inside(&authority->ids.groups, st->st_gid);
 
     /* The owner could have opened it whatever its mode is now. */
     return !needs_permission(st) || user == own->users[0] ||
            (rights & (credentials_have_group(own, group) ? S_IRWXG : S_IRWXO)) ||
-           is_input_or_output(restore, st);
+           is_input_or_output(authority, st);
 }
 
 static int refuse_file(int directory, const char *name, pid_t pid, struct error *error)
@@ -123,7 +122,7 @@ static int refuse_file(int directory, const char *name, pid_t pid, struct error 
 }
 
 /* Checks all files in `list`, which is "fd" or "map_files". */
-static int check_files_in(const struct container_restore *restore, int process, const char *list,
+static int check_files_in(const struct authority *authority, int process, const char *list,
                           pid_t pid, struct error *error)
 {
     int fd = openat(process, list, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -138,7 +137,7 @@ static int check_files_in(const struct container_restore *restore, int process, 
 
         if (entry->d_name[0] == '.' || fstatat(fd, entry->d_name, &st, 0) < 0 ||
             fstatat(fd, entry->d_name, &link, AT_SYMLINK_NOFOLLOW) < 0 ||
-            may_have_open(restore, &st, &link) || may_open_again(restore, fd, entry->d_name))
+            may_have_open(authority, &st, &link) || may_open_again(authority, fd, entry->d_name))
             continue;
         return refuse_file(fd, entry->d_name, pid, error);
     }
@@ -167,15 +166,15 @@ static int check_kernel_files(int process, pid_t pid, struct error *error)
                                  "Can't read fd of restored process %d", (int)pid);
 }
 
-int target_check_open_files(const struct container_restore *restore, int process, pid_t pid,
-                            struct error *error)
+int authority_check_open_files(const struct authority *authority, int process, pid_t pid,
+                               struct error *error)
 {
-    int r = credentials_have(&restore->authority.credentials, CAP_SYS_ADMIN)
+    int r = credentials_have(&authority->credentials, CAP_SYS_ADMIN)
                 ? 0
                 : check_kernel_files(process, pid, error);
 
-    if (r < 0 || credentials_reach_all_files(&restore->authority.credentials))
+    if (r < 0 || credentials_reach_all_files(&authority->credentials))
         return r;
-    r = check_files_in(restore, process, "fd", pid, error);
-    return r < 0 ? r : check_files_in(restore, process, "map_files", pid, error);
+    r = check_files_in(authority, process, "fd", pid, error);
+    return r < 0 ? r : check_files_in(authority, process, "map_files", pid, error);
 }

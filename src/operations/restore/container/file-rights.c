@@ -19,10 +19,11 @@
 #include "base/basic/text.h"
 #include "data/copy/helper.h"
 #include "host/criu/images/images.h"
-#include "operations/restore/container/target.h"
+#include "operations/restore/container/authority.h"
 
 struct file_trial {
     int root;
+    const char *directory;          /* as in struct authority */
     const struct credentials *user; /* with ids of our user namespace */
     const struct criu_file *files;
     size_t count;
@@ -85,8 +86,9 @@ static int try_files_as_user(void *context)
     for (size_t i = 0; r == 0 && i < trial->count; i++) {
         const struct criu_file *file = &trial->files[i];
 
-        if (!trial->owned[i] && !(file->socket ? may_use_socket(trial->root, file->name)
-                                               : may_open(trial->root, file))) {
+        if (!trial->owned[i] && !text_equal(file->name, trial->directory) &&
+            !(file->socket ? may_use_socket(trial->root, file->name)
+                           : may_open(trial->root, file))) {
             *trial->refused = i;
             r = -EACCES;
         }
@@ -94,17 +96,18 @@ static int try_files_as_user(void *context)
     return r;
 }
 
-int target_check_files(const struct container_restore *restore, struct error *error)
+int authority_check_paths(const struct authority *authority, const struct credentials *user,
+                          int images, struct error *error)
 {
-    const struct credentials *user = &restore->target.credentials;
-    struct file_trial trial = {.root = restore->target.root, .user = user};
+    struct file_trial trial = {
+        .root = authority->root, .directory = authority->directory, .user = user};
     CLEANUP(free_ptr) bool *owned = NULL;
     struct criu_file *files = NULL;
     int r;
 
     if (credentials_reach_all_files(user) || credentials_have(user, CAP_DAC_READ_SEARCH))
         return 0;
-    r = criu_images_files(restore->common.images, &files, &trial.count, error);
+    r = criu_images_files(images, &files, &trial.count, error);
     if (r < 0)
         return r;
     trial.files = files;

@@ -21,16 +21,10 @@
 #include "host/files/rootfs.h"
 #include "operations/restore/container/target.h"
 
-bool target_may_make_devices(const struct container_restore *restore)
-{
-    return !restore->target.own_user_ids &&
-           credentials_have(&restore->authority.credentials, CAP_MKNOD);
-}
-
 struct rootfs_apply_options target_apply_options(const struct container_restore *restore)
 {
     return (struct rootfs_apply_options){.ids = restore->target.ids,
-                                         .devices = target_may_make_devices(restore),
+                                         .devices = restore->authority.makes_devices,
                                          .creator = &restore->authority.credentials,
                                          .bulk = restore->bulk,
                                          .aliases = restore->common.aliases};

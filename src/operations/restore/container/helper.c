@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
-#include <linux/capability.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +22,6 @@
 
 enum {
     OUTPUT_MAXIMUM = 1 << 20,
-    RIGHTS_MAXIMUM = 100000, /* an environment variable has 128 KiB at most */
 };
 
 /* Descriptors that the helper gets, by their numbers in this process. */
@@ -75,44 +72,16 @@ static json_t *mount_list(struct passed_fds *passed, const struct target_mounts 
     return list;
 }
 
-/* Describes the credentials that CRIU takes on before it opens files of the target
- * (host/criu/inside/confine/rights.c). A container that restores into itself needs none: it has no
- * other rights. */
-static char *describe_rights(const struct container_restore *restore)
-{
-    enum { EFFECTIVE = 1 };
-    const struct credentials *own = &restore->authority.credentials;
-    uint64_t capabilities = own->capabilities[CAPABILITIES_PERMITTED];
-    struct buffer text = BUFFER_INIT(RIGHTS_MAXIMUM);
-
-    if (restore->request->own)
-        return NULL;
-    /* A program file may give this capability, which only helps to bind sockets. */
-    capabilities |= restore->capabilities & UINT64_C(1) << CAP_NET_BIND_SERVICE;
-    /* System V objects get a new IPC namespace, so this capability gives no access to those of
-     * others. */
-    if (restore->common.saved->container.system_v)
-        capabilities |= UINT64_C(1) << CAP_IPC_OWNER;
-    (void)buffer_printf(&text, "%u %u %" PRIx64, own->users[EFFECTIVE], own->groups[EFFECTIVE],
-                        capabilities);
-    /* A process without supplementary groups would keep those of CRIU. */
-    for (size_t i = 0; restore->all_in_groups && i < own->more_group_count; i++)
-        (void)buffer_printf(&text, " %u",
-                            own->more_groups[i]); /* groups beyond the limit are dropped */
-    return text.data;
-}
-
 static json_t *criu_plan(const struct container_restore *restore, struct passed_fds *passed,
                          const int *inherited, const char *inside)
 {
     /* The snapshot may be malicious, so CRIU's own memory must not be at predictable addresses. */
     const unsigned personality =
         restore->common.saved->personality & ~(unsigned)(ADDR_NO_RANDOMIZE | ADDR_COMPAT_LAYOUT);
-    CLEANUP(free_ptr) char *rights = describe_rights(restore);
 
     return json_build(
         "{ss ss ss? ss? so so so so so si si}", "binary", restore->common.criu.path, "inside",
-        inside, "plugins", restore->common.gpus.plugins, "rights", rights, "images",
+        inside, "plugins", restore->common.gpus.plugins, "rights", restore->rights, "images",
         pass_fd(passed, restore->common.images), "work", pass_fd(passed, restore->common.logs),
         "plugin", pass_fd(passed, restore->common.gpus.plugin), "users",
         pass_fd(passed, restore->user_namespace), "inherited",

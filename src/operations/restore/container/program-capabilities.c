@@ -16,21 +16,21 @@
 #include "base/basic/text.h"
 #include "host/criu/images/images.h"
 #include "host/files/ids.h"
-#include "operations/restore/container/target.h"
+#include "operations/restore/container/authority.h"
 
 /* Returns whether the target's user may execute the file, by its owner and mode only. */
-static bool may_run(const struct container_restore *restore, const struct stat *st)
+static bool may_run(const struct authority *authority, const struct stat *st)
 {
-    const struct credentials *own = &restore->authority.credentials;
-    uint32_t user = id_as_inside(&restore->target.ids.users, st->st_uid);
-    uint32_t group = id_as_inside(&restore->target.ids.groups, st->st_gid);
+    const struct credentials *own = &authority->credentials;
+    uint32_t user = id_as_inside(&authority->ids.users, st->st_uid);
+    uint32_t group = id_as_inside(&authority->ids.groups, st->st_gid);
     unsigned shift = user == own->users[1] ? 6 : credentials_have_group(own, group) ? 3 : 0;
 
     return S_ISREG(st->st_mode) && st->st_mode >> shift & S_IXOTH;
 }
 
 /* `file` may be open with O_PATH, which suffices for a program that can't be read. */
-static uint64_t read_program_capabilities(const struct container_restore *restore, int file)
+static uint64_t read_program_capabilities(const struct authority *authority, int file)
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/self/fd/%d", file);
     char value[XATTR_CAPS_SZ_3];
@@ -39,27 +39,27 @@ static uint64_t read_program_capabilities(const struct container_restore *restor
     ssize_t length;
 
     /* With these flags of a mount, its programs give no capabilities. */
-    if (file < 0 || fstat(file, &st) < 0 || !may_run(restore, &st) || fstatvfs(file, &mount) < 0 ||
-        mount.f_flag & (ST_NOSUID | ST_NOEXEC))
+    if (file < 0 || fstat(file, &st) < 0 || !may_run(authority, &st) ||
+        fstatvfs(file, &mount) < 0 || mount.f_flag & (ST_NOSUID | ST_NOEXEC))
         return 0;
     length = getxattr(path, "security.capability", value, sizeof value);
-    return length < 0 ? 0 : attribute_capabilities(&restore->target.ids, value, (size_t)length);
+    return length < 0 ? 0 : attribute_capabilities(&authority->ids, value, (size_t)length);
 }
 
-uint64_t target_program_capabilities(const struct container_restore *restore, pid_t process)
+uint64_t authority_program_capabilities(const struct authority *authority, int images, pid_t pid)
 {
     CLEANUP(free_ptr) char *name = NULL;
     CLEANUP(close_fd) int file = -1;
 
-    if (criu_images_program(restore->common.images, process, &name, NULL) < 0)
+    if (criu_images_program(images, pid, &name, NULL) < 0)
         return 0;
-    file = file_open_in_root(restore->target.root, name, O_PATH, 0);
-    return read_program_capabilities(restore, file);
+    file = file_open_in_root(authority->root, name, O_PATH, 0);
+    return read_program_capabilities(authority, file);
 }
 
-uint64_t target_live_program_capabilities(const struct container_restore *restore, int process)
+uint64_t authority_live_program_capabilities(const struct authority *authority, int process)
 {
     CLEANUP(close_fd) int file = openat(process, "exe", O_PATH | O_CLOEXEC);
 
-    return read_program_capabilities(restore, file);
+    return read_program_capabilities(authority, file);
 }

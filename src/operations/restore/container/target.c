@@ -411,7 +411,7 @@ static int check_final_images(struct container_restore *restore, struct error *e
     if (r == 0)
         r = target_check_images(restore, error);
     if (r == 0)
-        r = target_check_files(restore, error);
+        r = authority_check_paths(&restore->authority, common->creator, common->images, error);
     if (r == 0)
         r = target_stopper_wait(restore, error);
     /* An entry point waits for a limited time, and then starts its program. Now that it is stopped,
@@ -552,6 +552,7 @@ static void container_restore_done(struct container_restore *restore)
     leaf_done(&restore->stopper);
     container_view_done(&restore->target);
     authority_done(&restore->authority);
+    free(restore->rights);
     close_fd(&restore->user_namespace);
     close_fd(&restore->criu_receiver);
     close_fd(&restore->criu_sender);

@@ -58,9 +58,7 @@ struct container_restore {
     struct marker marker;
     int criu_receiver, criu_sender; /* socket pair over which CRIU's own socket arrives */
     bool waits;                     /* the target has an entry point that waits for the restore */
-    bool all_in_groups;             /* every thread of the images has supplementary groups */
-    /* permitted capabilities of the target and of all threads of the images */
-    uint64_t capabilities;
+    char *rights;                   /* for CRIU, from authority_describe(); NULL: it keeps ours */
     pid_t first; /* first restored process, in the machine's pid namespace; 0: not created yet */
 };
 
@@ -89,26 +87,14 @@ int target_check_images(struct container_restore *restore, struct error *error);
 int target_stopper_start(struct container_restore *restore, struct error *error);
 int target_stopper_wait(const struct container_restore *restore, struct error *error);
 
-/* Return the capabilities that the program of a process gives to the target's user who starts
- * it (program-capabilities.c). The first one uses the images, before anything is changed. The
- * second one uses the restored process; `process` is its open /proc/<pid>. */
-uint64_t target_program_capabilities(const struct container_restore *restore, pid_t process);
-uint64_t target_live_program_capabilities(const struct container_restore *restore, int process);
-
-/* Checks that the target's user could open all files that the images name. Error:
- * "target-privileges". */
-int target_check_files(const struct container_restore *restore, struct error *error);
-
 /* Checks the rights of the restored processes in `tree`, as the kernel reports them. They are
  * complete and have not run yet. */
 int target_check_processes(const struct container_restore *restore, const struct process_tree *tree,
                            struct error *error);
 
-/* Check that a restored process is in the right namespaces, and only has files and devices open
- * that the target's user could open (check-restored.c). `process` is its open /proc/<pid>. */
+/* Checks that a restored process is in the right namespaces (check-restored.c). `process` is its
+ * open /proc/<pid>. */
 int target_check_namespaces(const struct container_restore *restore, int process, pid_t pid,
-                            struct error *error);
-int target_check_open_files(const struct container_restore *restore, int process, pid_t pid,
                             struct error *error);
 
 /* Lowers the limits and priorities of the restored processes to those of the target (limits.h), and
@@ -122,9 +108,6 @@ int target_adapt_network(struct container_restore *restore, struct error *error)
 
 /* Applies the changed files of the source container to the target's "/" (files.c). */
 int target_apply_rootfs(const struct container_restore *restore, struct error *error);
-
-/* Returns whether the target may create device nodes. */
-bool target_may_make_devices(const struct container_restore *restore);
 
 /* Returns the options with which files of the snapshot are written to the target. */
 struct rootfs_apply_options target_apply_options(const struct container_restore *restore);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 
 #include "base/basic/clock.h"
 #include "base/basic/interrupt.h"
@@ -12,6 +13,7 @@
 #include "programs/snapshotctl/auto/retention.h"
 #include "programs/snapshotctl/auto/variables.h"
 #include "programs/snapshotctl/auto/work.h"
+#include "programs/snapshotctl/launch.h"
 
 enum { LOOK_MSEC = 20, RESTORE_SECONDS = 600, CRIU_LOG_LEVEL = 2, NAMES_MAXIMUM = 4096 };
 
@@ -25,6 +27,24 @@ static int check_machine_can_save(const struct store *store, struct error *error
         return r;
     criu_installation_done(&criu);
     return store_check_keys(store, error);
+}
+
+/* Nobody has asked for this snapshot, so its writers must be those who could run the command. */
+static int check_writers_of_store(const struct auto_work *work, const struct store *store,
+                                  struct error *error)
+{
+    const struct workload_user *user = work->request->workload->user;
+    const char *directory = store_directory(store);
+    struct stat st;
+
+    if (!directory || stat(directory, &st) < 0)
+        return 0;
+    if (st.st_mode & (S_IWGRP | S_IWOTH))
+        return error_set(error, "storage", 0, "Other users may write to the store %s", directory);
+    if (st.st_uid != 0 && !(user && st.st_uid == user->credentials.users[0]))
+        return error_set(error, "storage", 0, "The store %s belongs to user %u", directory,
+                         st.st_uid);
+    return 0;
 }
 
 static int await_running_save(const struct auto_work *work, struct error *error)
@@ -69,6 +89,8 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
     const struct auto_work *work = child->context;
     const struct invocation *invocation = work->request->invocation;
     CLEANUP(free_ptr) char *reference = text_format("%s@%" PRIu64, work->id, version);
+    CLEANUP(free_ptr) char *name = launch_name_of(work->request->workload->command[0]);
+    struct workload_request cold = *work->request->workload;
     const struct restore_request request = {
         .options = {.store = store,
                     .state = invocation->root,
@@ -84,11 +106,14 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
         .name = option_text(invocation, "name"),
         /* The source has continued, and written more to the logs that it had open. */
         .append_output = true,
-        .owner = work->owner};
+        .owner = work->owner,
+        .instead_of = &cold};
     CLEANUP(restore_result_done) struct restore_result result = {0};
     CLEANUP(supervisor_done) struct supervisor supervisor = SUPERVISOR_INIT;
-    int r = restore_run(&request, &result, &supervisor, error);
+    int r;
 
+    cold.name = name;
+    r = restore_run(&request, &result, &supervisor, error);
     if (r < 0)
         return r;
     note_shared_generators(result.shared_generators, &child->reporter);
@@ -129,6 +154,8 @@ void auto_restore(struct attempt_child *child)
     CLEANUP(free_store) struct store *store = NULL;
     int r = auto_work_open_store(work, &store, NULL, &failure);
 
+    if (r == 0)
+        r = check_writers_of_store(work, store, &failure);
     if (r == 0)
         r = restore_newest(child, store, &failure);
     attempt_send_end(child, &failure);

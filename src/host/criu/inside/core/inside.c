@@ -61,7 +61,7 @@
 #include "host/criu/inside/quirks/tcp-repair.h"
 #include "host/criu/launch.h"
 
-static bool contained; /* CRIU works in the mount namespace of a container */
+static bool contained; /* CRIU works in a container, or with the rights of a user */
 
 /* Loads CRIU's plugins while their directory on the host is in sight. CRIU lists that directory
  * again in the container, so it gets a descriptor of it. */
@@ -99,14 +99,15 @@ static void drop_inherited_credentials(void)
         _exit(INSIDE_FAILED);
 }
 
-/* Enters the mount namespace of the container, if there is one. */
+/* Enters the mount namespace of the container, if there is one. A restore with the rights of a user
+ * of the machine stays where it is, but follows the same rules. */
 static void enter_mount_namespace(void)
 {
     int fd = fd_from_environment(INSIDE_MOUNTS_VARIABLE);
     bool saves = getenv(INSIDE_SAVES_VARIABLE), restores = getenv(INSIDE_RIGHTS_VARIABLE);
     int proc = -1;
 
-    contained = fd >= 0;
+    contained = fd >= 0 || restores;
     kernel_cache_begin(contained);
     if (!contained)
         return;
@@ -115,6 +116,11 @@ static void enter_mount_namespace(void)
     keep_plugins();
     plugins_end_loading();
     drop_inherited_credentials();
+    if (fd < 0) {
+        names_begin();
+        syscalls_begin();
+        return;
+    }
     /* Nothing of the container can interfere with a /proc that is made here. A container that
      * restores into itself has prepared its own /proc, and asks for neither kind. */
     if (saves || restores)

@@ -12,7 +12,7 @@
 #define INSIDE_USERS_VARIABLE "STASIS_USER_NAMESPACE_FD"
 
 /* User, groups and capabilities of the target of a restore, which CRIU takes for files (rights.h).
- * CRIU then has a /proc of its own, too (own-proc.h). */
+ * In a container, CRIU then has a /proc of its own, too (own-proc.h). */
 #define INSIDE_RIGHTS_VARIABLE "STASIS_TARGET_RIGHTS"
 
 /* Set to anything where CRIU saves processes. */
