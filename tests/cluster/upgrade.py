@@ -21,7 +21,7 @@ import store_bench
 import webhook
 from api import wait_until
 from harness import contains, equal
-from labelled import apply, expect_states, kubectl, name_of, scale, settled, snapshot_of, with_label
+from labelled import apply, expect_states, kubectl, name_of, report_of, scale, settled, snapshot_of, with_label
 from report import story
 from servers import NAMESPACE
 
@@ -89,15 +89,21 @@ def test_upgrade(bench):
     snapshot_of(cluster, saved, state="Ready", saves=1)
     equal({name_of(pod): servers.ask(cluster, pod) for pod in settled(cluster, "before")}, answers, "pods from before")
     # One pod is prepared as the release did that, and the other one by today's webhook.
-    copies = scale(cluster, "during", 2)
+    later = scale(cluster, "during", 2)
     stock = with_label(server(cluster, "before", "n2"))
     stock["metadata"]["name"] = stock["spec"]["selector"]["matchLabels"]["app"] = "after"
     stock["spec"]["template"]["metadata"]["labels"]["app"] = "after"
     apply(cluster, stock)
-    copies += settled(cluster, "after")
-    expect_states(cluster, copies, "restored", "restored")
-    for copy, original in zip(copies, (saved, source)):
-        equal(servers.ask(cluster, copy), {**servers.ask(cluster, original), "restored": True})
+    later += settled(cluster, "after")
+    # The snapshots of the release have no complete record of their starts, so each is replaced once.
+    for name, pod in zip(("during", "after"), later):
+        expect_states(cluster, [pod], "saved" if release.is_in_history() else "restored")
+        if release.is_in_history():
+            contains(str(report_of(pod)), "reads-unknown")
+        snapshot_of(cluster, pod, state="Ready")
+        answer = servers.ask(cluster, pod)
+        scale(cluster, name, 0)
+        equal(servers.ask(cluster, *scale(cluster, name, 1)), {**answer, "restored": True})
     equal(cluster.get("dckpt", "before", other)["status"], status, "the DynamoCheckpoint")
     shapes.apply(cluster, other, shapes.pod("after", "control", status["checkpointID"], command=shapes.WAITING))
     restores.expect_restored(cluster, "after", model, namespace=other)

@@ -12,38 +12,11 @@ import uuid
 
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved
+from python_server import SERVER, server, write
 
 from harness import check, contains, equal, read, run
 
 pytestmark = pytest.mark.usefixtures("own_network")
-
-# Runs its first argument at the start, and answers with the value of the second.
-SERVER = """
-import ctypes, http.server, json, mmap, os, pathlib, signal, sys
-def read(name):
-    return pathlib.Path(name).read_text()
-def map_file(name, protection=mmap.PROT_READ):
-    with open(name, "rb") as file:
-        return mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, protection)
-class Routes(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        text = eval(sys.argv[3]) if self.command == "POST" else ""
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(json.dumps({"choices": [{"text": text}]}).encode())
-    do_GET = do_POST
-signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-exec(sys.argv[2])
-http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Routes).serve_forever()
-"""
-
-
-def server(machine, start, answer, *arguments):
-    """The command and the options for expect_saved() and its siblings."""
-    profile = machine.folder / "profile"
-    profile.write_text(json.dumps({"port": PORT, "ready": [{"http": {"path": "/health"}}]}))
-    return [sys.executable, "-IS", "-c", SERVER, PORT, start, answer, *arguments], "--profile", profile
 
 
 @contextlib.contextmanager
@@ -66,11 +39,6 @@ def home_folder():
 def shared_memory_of_machine():
     with mounted("-t", "tmpfs", "shm", "/dev/shm"):
         yield pathlib.Path("/dev/shm")
-
-
-def write(path, text):
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(text)
 
 
 def test_a_copy_shares_the_clock_of_libuuid_with_its_machine(machine, home):

@@ -24,5 +24,6 @@ suites += {
   'engines/profiles': {'long': true},
   'engines/reads': {'long': true, 'also': 'sanitized'},
   'engines/real-engines': {'only_long': true, 'slow': true},
+  'engines/start-record': {'long': true, 'also': 'sanitized'},
   'engines/tutorial': {},
 }

@@ -197,29 +197,31 @@ def skip_without_criu(line):
 
 
 @archives("flag")
-def test_flag_restores_with_new_seeds(product, archive, own_network):
+def test_snapshot_of_the_flag_restores_with_new_seeds(product, archive, own_network):
     name = unpack_flag(archive)
     source = load(DIRECTORY / "answer.json")
     twisters = {source["twister"]}
     for _ in range(2):
-        with start_with_flag(product.program) as line:
-            contains(skip_without_criu(line), f"restored {name}@1 in ", ". Its cold start took ")
-            answer = ask_server()
-        equal((answer["start"], answer["settings"], read(DIRECTORY / "own")),
+        copy = restore(product, name, "--detach")
+        answer = ask_server()
+        equal((answer["start"], answer["settings"], read(f"/proc/{copy['pid']}/root/{DIRECTORY}/own")),
               (source["start"], "of the source", "of the source"))
         equal((int(source["flag"], 16), int(answer["flag"], 16)), (1, 0), "the flag by which a library notices a fork")
         twisters.add(answer["twister"])
+        product.call("stop", copy["name"])
     equal(len(twisters), 3, "states of Python's generator in the source and two copies")
+    (DIRECTORY / "settings").write_text("of the SOURCE")
+    contains(product.start("restore", name, "--detach").stderr,
+             f"{DIRECTORY}/settings has changed since the workload read it", "code: file-changed")
 
 
 @archives("flag")
-def test_flag_notices_a_changed_file(product, archive, own_network):
+def test_flag_replaces_a_snapshot_without_a_complete_record(product, archive, own_network):
     name = unpack_flag(archive)
-    (DIRECTORY / "settings").write_text("of the SOURCE")
     with start_with_flag(product.program) as line:
-        contains(skip_without_criu(line), f"{DIRECTORY}/settings has changed since the workload read it",
-                 "[file-changed]", f"and saved {name}@2 ")
-        equal(ask_server()["settings"], "of the SOURCE")
+        contains(skip_without_criu(line), "has no complete record", "[reads-unknown]", f"and saved {name}@2 ")
+    with start_with_flag(product.program) as line:
+        contains(line, f"restored {name}@2 in ")
     equal([one["reference"] for one in product.call("list")["snapshots"]], [f"{name}@2"])
 
 

@@ -83,7 +83,7 @@ static void collect_names(json_t *set, const json_t *names, json_t *value)
     }
 }
 
-static char *compare_listed_names(const json_t *entry, const json_t *exempt, const char *path,
+static char *compare_folder_names(const json_t *entry, const json_t *exempt, const char *path,
                                   int handle)
 {
     CLEANUP(close_fd) int fd = openat(handle, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -151,6 +151,6 @@ char *read_path_find_difference(const json_t *entry, const json_t *exempt, int r
         return text_format("%s has another owner or other permissions", path);
     if (is_link)
         return compare_link_target(entry, path, handle);
-    return json_object_get(entry, "names") ? compare_listed_names(entry, exempt, path, handle)
+    return json_object_get(entry, "names") ? compare_folder_names(entry, exempt, path, handle)
                                            : NULL;
 }

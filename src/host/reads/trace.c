@@ -20,9 +20,9 @@
 /* The ring takes 100,000 events, which is twice as many as a start of vLLM has. */
 enum { RING_BYTES = 16 << 20, TASKS_MAXIMUM = 16384, STATUS_MAXIMUM = 1 << 20 };
 
-/* The kernel lets only such programs read memory. It applies to the instructions that
- * trace-programs.c generates, which may be used under either licence. */
-#define PROGRAM_LICENCE "Dual BSD/GPL"
+/* The kernel lets only such programs read memory. So the instructions that trace-programs.c
+ * generates may also be used under GPL-2.0. */
+#define PROGRAM_LICENCE "GPL"
 
 /* The kernel wants zeros in all bytes that a command doesn't use, which an initializer of a union
  * does not give. */

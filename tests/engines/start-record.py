@@ -1,0 +1,195 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules for what a start of the flag depends on (docs/reference/read-files.md). differential.py mixes changes."""
+import contextlib
+import os
+import pathlib
+import shlex
+import signal
+import tempfile
+
+import pytest
+from auto_start import Start, expect_restored, expect_saved, expect_unsaved, vllm
+from python_server import server, write
+
+from harness import check, contains, equal, run, wait_until
+
+pytestmark = pytest.mark.usefixtures("own_network")
+
+
+@pytest.fixture(name="home")
+def home_folder():
+    """Outside the temporary directories."""
+    with tempfile.TemporaryDirectory(prefix="stasis-home.", dir="/var/lib") as folder:
+        os.chmod(folder, 0o755)
+        yield pathlib.Path(folder).resolve()
+
+
+def shell(home, command):
+    run("sh", "-ec", f"cd {home}; {command}")
+
+
+def find_recorder(machine):
+    """It is a fork of snapshotctl, and has its arguments."""
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            name, arguments = (process / "comm").read_bytes(), (process / "cmdline").read_bytes()
+            if name == b"stasis-recorder\n" and bytes(machine.folder) in arguments:
+                return process
+    return None
+
+
+# What is there first, what the start does, the change, and what the line says.
+CHANGES = {
+    "a key is deleted": ("echo k > key", "os.system('cat key')", "rm key", "/key is gone"),
+    "a file appears": ("true", "os.path.exists('a/b/state')", "mkdir -p a/b; touch a/b/state", "/a/b/state is new"),
+    "a marker is removed": ("touch off", "os.path.exists('off')", "rm off", "/off is gone"),
+    "a link is switched": ("mkdir 1 2; ln -s 1 current", "os.chdir('current')", "ln -sfn 2 current",
+                           "/current leads to 2 now, and no longer to 1"),
+    "a listed folder grows": ("mkdir d", "os.listdir(os.dup(os.open('d', os.O_RDONLY)))", "touch d/new",
+                              "/d/new is new"),
+    "its own file is edited": ("true", "pathlib.Path('own').write_text('a')", "echo b > own",
+                               "/own has changed since the workload wrote it"),
+    "its own folder is removed": ("true", "os.makedirs('d', exist_ok=True)", "rmdir d", "/d is gone"),
+    "a journal appears": ("true", "os.path.exists('events.log') and read('events.log')", "echo a > events.log",
+                          "/events.log is new"),
+    "a folder named cache": ("mkdir cache; echo a > cache/x", "read('cache/x')", "echo b > cache/x",
+                             "/cache/x has changed"),
+    "a token": ("echo eyJa > token", "read('token')", "echo eyJb > token", "/token has changed"),
+    "an interpreter": ("cp /bin/true a; cp /bin/true b; ln -s a tool; echo \"#!$PWD/tool\" > script; chmod +x script",
+                       "os.system('./script')", "ln -sfn b tool", "/tool leads to b now"),
+    "a name that is not UTF-8": ("mkdir d", "os.listdir('d')", "touch d/$(printf '\\377')", "/d/"),
+    "a byte of a large file": ("truncate -s 80M large", "open('large').close()",
+                               "cp large new; echo a | dd of=new bs=1 seek=9999 conv=notrunc 2>&1; mv new large",
+                               "/large has changed"),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.long(but=["a key is deleted", "a listed folder grows", "an interpreter", "a byte of a large file"])
+def test_the_line_names_the_difference(machine, home, change):
+    before, start, after, why = CHANGES[change]
+    shell(home, before)
+    command = server(machine, start, "''")
+    expect_saved(machine, *command, cwd=home)
+    expect_restored(machine, *command, cwd=home)
+    shell(home, after)
+    expect_saved(machine, *command, why=f"Not restored: {home}{why}", cwd=home)
+
+
+def test_a_deleted_key_that_was_open_does_not_come_back(machine, home):
+    write(home / "key", "secret")
+    command = server(machine, "key = open('key') if os.path.exists('key') else None", "key.read() if key else 'none'")
+    equal(expect_saved(machine, *command, cwd=home), "secret")
+    (home / "key").unlink()
+    equal(expect_saved(machine, *command, why=f"{home}/key is gone", cwd=home), "none")
+    equal(os.listdir(home), [])
+
+
+def test_a_file_that_becomes_readable(machine, home):
+    shell(home, "echo a > settings; chmod 600 settings")
+    machine.folder.chmod(0o755)
+    (_, *arguments), *options = server(machine, "has = os.access('settings', os.R_OK)", "has")
+    command = ["/usr/bin/python3", *arguments], "--user", "nobody", *options
+    equal(expect_saved(machine, *command, cwd=home), False)
+    equal(expect_restored(machine, *command, cwd=home), False)
+    shell(home, "chmod 644 settings")
+    equal(expect_saved(machine, *command, why="settings has another owner or other permissions", cwd=home), True)
+
+
+def test_harmless_changes_cost_no_cold_start(machine, home):
+    shell(home, "mkdir -p data/kernels .cache/hub/models--a--b 1; ln -s 1 current; echo a > settings; echo a > 1/beat;"
+                "echo a > data/kernels/k; echo a > .cache/hub/models--a--b/config.json; echo a > app.log")
+    command = server(machine, """
+for folder in '.', '.cache/hub', 'current': os.listdir(folder)
+for pattern in 'settings', '[c]urrent/*', 'data/*/*', '.cache/hub/*/*': list(map(read, pathlib.Path().glob(pattern)))
+os.makedirs('new/.cache/x'); os.makedirs('logs', exist_ok=True)
+pathlib.Path('new/.cache/x', 'y').write_text('a'); pathlib.Path('app.pid').write_text('1')
+pathlib.Path('temporary').write_text('a'); os.remove('temporary')
+logs = open('logs/output', 'w'), open('app.log', 'a+'); open('requests', 'a').close()
+""", "''", mayDiffer=["current/beat", "*.tmp"])
+    more = {"cwd": home, "variables": {"KERNEL_CACHE": str(home / "data/kernels")}}
+    expect_saved(machine, *command, **more)
+    shell(home, "cp settings new/s; mv new/s settings; rm -r new app.pid .cache/hub/models--a--b;"
+                "mkdir .cache/hub/models--c--d __pycache__; mkfifo pipe;"
+                "for name in 1/beat data/kernels/k app.log app.log.1 requests a.tmp; do echo b >> $name; done")
+    expect_restored(machine, *command, **more)
+
+
+def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
+    script = machine.folder / "serve"
+    write(script, f"#!/bin/sh\nls > /dev/null; echo $$ > kernel; exec {shlex.join(vllm())}\n")
+    script.chmod(0o755)
+    command = [script], "--engine", "vllm"
+    expect_saved(machine, *command, cwd=home)
+    shell(home, "rm kernel; mkdir runs; touch results.json")
+    expect_restored(machine, *command, cwd=home)
+    shell(home, "touch runs/__init__.py")
+    expect_saved(machine, *command, why=f"{home}/runs is new", cwd=home)
+
+
+def test_a_start_that_counts_is_saved_only_if_that_may_differ(machine, home):
+    write(home / "count", "0")
+    start = "count = int(read('count')) + 1; pathlib.Path('count').write_text(str(count))"
+    expect_unsaved(machine, *server(machine, start, "count"), cwd=home,
+                   why=f"Not saved: The start has changed {home}/count after it had read it")
+    command = server(machine, start, "count", mayDiffer=["count"])
+    equal(expect_saved(machine, *command, cwd=home), 2)
+    equal(expect_restored(machine, *command, cwd=home), 2)
+
+
+INCOMPLETE = {
+    "chroot": ("os.fork() or (os.chroot('.'), os._exit(0)); os.wait()", "has changed its root directory"),
+    "unknown folder": ("import socket; a, b = socket.socketpair(); socket.send_fds(a, [b'x'], [os.open('.', 0)]);"
+                       "os.access('x', 0, dir_fd=socket.recv_fds(b, 1, 1)[1][0])", "whose path is not known"),
+    "too many files": ("[pathlib.Path(str(n)).touch() for n in range(33000)]", "more than 32768 files"),
+    "too many paths": ("[os.access(str(n), 0) for n in range(210000)]", "The start has used "),
+}
+
+
+@pytest.mark.parametrize("cause", INCOMPLETE)
+@pytest.mark.long(but=["chroot", "unknown folder"])
+def test_a_start_without_a_complete_record_is_not_saved(machine, home, cause):
+    start, why = INCOMPLETE[cause]
+    contains(expect_unsaved(machine, *server(machine, start, "''"), why=why, cwd=home), "[reads-unknown]")
+
+
+@pytest.mark.parametrize("loss", ["killed", "outrun"])
+def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
+    shell(home, "mkfifo go done")
+    lookups = "read('go'); [os.access('x', 0) for _ in range(250000)]; read('done')"
+    start = Start(machine, *server(machine, lookups, "''"), cwd=home)
+    with open(home / "go", "w", encoding="ascii"):
+        recorder = int(find_recorder(machine).name)
+        os.kill(recorder, signal.SIGKILL if loss == "killed" else signal.SIGSTOP)
+    with open(home / "done", "w", encoding="ascii"):
+        if loss == "outrun":
+            os.kill(recorder, signal.SIGCONT)
+    contains(start.line(), "does not answer" if loss == "killed" else "faster than Stasis", "[reads-unknown]")
+    equal((start.text(), machine.must("list")["snapshots"]), ("", []))
+
+
+def test_a_kernel_without_a_trace_saves_nothing(machine, home):
+    hidden = "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /sys/kernel/btf; exec "$@"', "sh"
+    expect_unsaved(machine, *server(machine, "", "''"), before=hidden, cwd=home,
+                   why="Not saved: Can't trace a start without /sys/kernel/btf/vmlinux")
+
+
+def test_the_trace_ends_with_the_save_and_the_record_goes_on(machine, home):
+    def has_trace():
+        descriptors = find_recorder(machine) / "fd"
+        return any("bpf" in os.path.realpath(descriptor) for descriptor in descriptors.iterdir())
+
+    shell(home, "echo a > early; echo a > late; mkfifo go")
+    command, *options = server(machine, "read('early'); read('go')", "read('late')")
+    start = Start(machine, command, *options, "--name", "source", cwd=home)
+    with open(home / "go", "w", encoding="ascii"):
+        check(has_trace(), "a trace during the start")
+    contains(start.line(), ", and saved ")
+    wait_until(lambda: not has_trace(), "the end of the trace")
+    equal(start.text(), "a\n")
+    machine.must("checkpoint", "source", "--id", "by-hand", *options)
+    start.process.wait(machine.timeout)
+    for name in "early", "late":
+        write(home / name, "b\n")
+        contains(machine.call("restore", "by-hand", "--detach").stdout, f"{home}/{name} has changed since")
+        write(home / name, "a\n")
