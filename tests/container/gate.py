@@ -278,6 +278,15 @@ def test_not_saved(setup, code):
         pod.await_probe("open")
 
 
+def test_agent_is_late(setup):
+    """The failure of a save that comes after the cold start speaks of no restore"""
+    with Labelled(setup, RESTORE_AGENT_TIMEOUT="1") as pod:
+        pod.container.wait_text("serving")
+        result = pod.order(SOURCE).result()
+        contains(result["message"], "before its save could begin", "[agent-absent]")
+        equal("restore" in result["message"], False, result["message"])
+
+
 def test_broken_source(setup):
     """An engine that fails its canary is not saved, and its gate opens"""
     with Labelled(setup, TEST_FLAGS="--test-faults /data/faults") as pod:

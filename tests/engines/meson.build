@@ -12,6 +12,7 @@ suite_programs += engine_servers
 suites += {
   'engines/auto': {'long': true},
   'engines/auto-caller': {'long': true, 'also': 'sanitized'},
+  'engines/auto-connections': {},
   'engines/auto-files': {'long': true},
   'engines/auto-gpus': {},
   'engines/auto-user': {},

@@ -133,6 +133,14 @@ spec:
                   type: string
                   format: date-time
                   description: No pod is saved before this time.
+                earlyEnds:
+                  type: integer
+                  format: int64
+                  description: Restored containers in a row that have ended by themselves within 30 minutes.
+                earlyEndAt:
+                  type: string
+                  format: date-time
+                  description: The end of the last one of them.
                 triedRevisions:
                   type: array
                   description: Up to 16 revisions of workloads that have had their attempt, and wait for retryAt.
@@ -170,6 +178,9 @@ spec:
                     outdated:
                       type: boolean
                       description: A pod has found it missing, damaged or not valid for its container.
+                    retired:
+                      type: boolean
+                      description: It is no longer used, because its restored containers kept ending.
                     restoredOn:
                       type: array
                       description: The first two nodes that have restored it.

@@ -219,6 +219,15 @@ static char *join_arguments(const char *data, size_t length)
     return line.data ? line.data : text_copy("");
 }
 
+/* They could move the cursor of a terminal, or hide text. */
+static void blank_control_characters(char *text)
+{
+    for (char *c = text; *c; c++) {
+        if ((unsigned char)*c < 0x20 || *c == 0x7f)
+            *c = ' ';
+    }
+}
+
 void process_parse_command(char *data, size_t length, struct process *process)
 {
     while (length > 0 && data[length - 1] == 0)
@@ -229,12 +238,15 @@ void process_parse_command(char *data, size_t length, struct process *process)
         return;
     }
     process->command = join_arguments(data, length);
-    /* The command is printed on terminals. Control characters could move the cursor or hide
-     * text. */
-    for (char *c = process->command; *c; c++) {
-        if ((unsigned char)*c < 0x20 || *c == 0x7f)
-            *c = ' ';
-    }
+    blank_control_characters(process->command);
+}
+
+char *process_name(const struct process *process)
+{
+    char *name = text_copy(process->comm);
+
+    blank_control_characters(name);
+    return name;
 }
 
 /* "cmdline" can be megabytes long. Its beginning is enough to recognize the process. */

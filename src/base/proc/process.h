@@ -57,6 +57,10 @@ int process_read_at(int directory, struct process *ret, struct error *error);
 
 void process_done(struct process *process);
 
+/* Returns `comm` for a message that may become an event of a pod. Such a message must not have
+ * `command`, because Secrets are expanded into arguments. The caller frees it. */
+char *process_name(const struct process *process);
+
 /* Whether both describe the same process, possibly read at different times. */
 bool process_same(const struct process *a, const struct process *b);
 

@@ -58,6 +58,8 @@
 #define ANNOTATION_PROFILE "nvidia.com/snapshot-profile"
 /* An annotation of a source: its model files, to which the snapshot refers (kube/pods/models.h). */
 #define ANNOTATION_MODEL "nvidia.com/snapshot-model"
+/* "true": a pod with LABEL_AUTO is saved although it has connections to other services. */
+#define ANNOTATION_RECONNECTS "nvidia.com/snapshot-reconnects"
 /* "hooks": the checkpoint begins when the container runs, and its hook `ready` decides. */
 #define ANNOTATION_READY_BY "nvidia.com/snapshot-ready-by"
 

@@ -340,8 +340,10 @@ int workload_save(int directory, const struct workload *workload, struct error *
 
     if (!text)
         return error_set(error, "system", ENOMEM, "Can't write the record of %s", workload->name);
-    if (!workload->saved)
-        (void)unlinkat(directory, "exit.json", 0); /* of an earlier workload with this name */
+    if (!workload->saved) { /* these are of an earlier workload with this name */
+        (void)unlinkat(directory, "exit.json", 0);
+        (void)unlinkat(directory, "stopped", 0);
+    }
     /* A running workload does not survive a crash, and its restore may just have filled the cache.
      */
     r = (workload->saved ? file_write_atomic : file_write_ordered)(directory, "record.json", text,
@@ -493,6 +495,28 @@ int workload_exit_status(const char *state, const char *name, int *ret_status, s
                          name);
     *ret_status = (int)json_integer_value(json_object_get(end, "status"));
     return 0;
+}
+
+int64_t workload_end_date(const char *state, const char *name)
+{
+    CLEANUP(free_ptr) char *path = workload_path(state, name, "exit.json");
+    struct stat st;
+
+    return stat(path, &st) == 0 ? st.st_mtime : 0;
+}
+
+void workload_set_stopped(const char *state, const char *name)
+{
+    CLEANUP(free_ptr) char *path = workload_path(state, name, "stopped");
+
+    (void)mknod(path, S_IFREG | 0600, 0);
+}
+
+bool workload_was_stopped(const char *state, const char *name)
+{
+    CLEANUP(free_ptr) char *path = workload_path(state, name, "stopped");
+
+    return access(path, F_OK) == 0;
 }
 
 void workload_forget(const char *state, const char *name)

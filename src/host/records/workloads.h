@@ -6,6 +6,7 @@
  *     record.json   struct workload
  *     log           standard output and standard error
  *     exit.json     exit status, after the workload has ended
+ *     stopped       empty; workload_stop() was called for it
  *     lock          locked by the supervisor while the workload runs
  */
 #pragma once
@@ -117,6 +118,13 @@ bool workload_around_process(const char *state, pid_t pid, struct workload *ret_
 /* Reads the exit status of a workload that has ended; 128 + N for signal N.
  * "workload-unknown-end". */
 int workload_exit_status(const char *state, const char *name, int *ret_status, struct error *error);
+
+/* Returns when it has ended, in seconds since 1970, or 0. */
+int64_t workload_end_date(const char *state, const char *name);
+
+/* Records that a user ends the workload, and reads that. */
+void workload_set_stopped(const char *state, const char *name);
+bool workload_was_stopped(const char *state, const char *name);
 
 /* Removes the directory of a workload that is not running, including its log. The caller has its
  * lock, or no other process knows it yet. */

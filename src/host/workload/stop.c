@@ -119,6 +119,7 @@ int workload_stop(const char *state, const char *name, unsigned timeout_msec, st
 
     if (r < 0)
         return r;
+    workload_set_stopped(state, name);
     r = end_workload(&workload, timeout_msec, error);
     workload_done(&workload);
     return r;

@@ -232,6 +232,8 @@ static json_t *describe_pod(const json_t *pod)
     add_part(parts, "engine", json_string(engine ? engine : "auto"));
     add_part(parts, "profile", json_string(profile ? profile : ""));
     add_part(parts, "model", json_string(model ? model : ""));
+    add_part(parts, "reconnects",
+             json_boolean(text_equal(kube_annotation(pod, ANNOTATION_RECONNECTS), "true")));
     return parts;
 }
 

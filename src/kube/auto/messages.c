@@ -53,6 +53,14 @@ bool auto_report_has_container(const struct auto_report *report, const char *id)
     return strncmp(report->container, id, AUTO_CONTAINER_DIGITS) == 0;
 }
 
+struct auto_copy auto_report_copy(const struct auto_report *report)
+{
+    struct auto_copy copy = {.version = report->version};
+
+    memcpy(copy.container, report->container, sizeof copy.container);
+    return report->state == AUTO_RESTORED ? copy : report->earlier;
+}
+
 /* NULL: no problem. */
 static json_t *problem_to_json(const struct auto_problem *problem)
 {
@@ -118,7 +126,8 @@ bool auto_report_parse(const char *text, const char *uid, struct auto_report *re
     if (state < 0 || !auto_id_is_valid(json_member_text(json, "id")) ||
         !read_count(json, "version", &report.version) ||
         !read_count(json, "bytes", &report.bytes) ||
-        !read_count(json, "outdated", &report.outdated))
+        !read_count(json, "outdated", &report.outdated) ||
+        !read_count(json, "earlierVersion", &report.earlier.version))
         return false;
     report.state = (enum auto_state)state;
     auto_copy_text(report.id, sizeof report.id, json_member_text(json, "id"));
@@ -126,6 +135,8 @@ bool auto_report_parse(const char *text, const char *uid, struct auto_report *re
                    json_member_text(json, "nodeClass"));
     auto_report_set_container(&report, json_member_text(json, "container"));
     auto_copy_text(report.digest, sizeof report.digest, json_member_text(json, "digest"));
+    auto_copy_text(report.earlier.container, sizeof report.earlier.container,
+                   json_member_text(json, "earlierContainer"));
     report.problem = problem_from_json(json, "problem");
     report.why_outdated = problem_from_json(json, "whyOutdated");
     *ret_report = report;
@@ -154,13 +165,15 @@ bool auto_answer_parse(const char *text, const char *uid, struct auto_answer *re
 char *auto_report_format(const struct auto_report *report, const char *uid)
 {
     json_auto_t *json = json_build(
-        "{ss sI ss ss ss ss* so* so* ss* so* so* so*}", "state", state_names[report->state],
+        "{ss sI ss ss ss ss* so* so* ss* so* so* so* ss* so*}", "state", state_names[report->state],
         "serial", (json_int_t)report->serial, "id", report->id, "nodeClass", report->node_class,
         "uid", uid, "container", *report->container ? report->container : NULL, "version",
         count_to_json(report->version), "bytes", count_to_json(report->bytes), "digest",
         *report->digest ? report->digest : NULL, "problem", problem_to_json(&report->problem),
         "outdated", count_to_json(report->outdated), "whyOutdated",
-        problem_to_json(&report->why_outdated));
+        problem_to_json(&report->why_outdated), "earlierContainer",
+        report->earlier.version ? report->earlier.container : NULL, "earlierVersion",
+        count_to_json(report->earlier.version));
 
     return json_dumps(json, JSON_COMPACT);
 }

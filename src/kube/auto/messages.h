@@ -37,6 +37,12 @@ struct auto_problem {
     char message[AUTO_TEXT_MAXIMUM];
 };
 
+/* A container that was restored. */
+struct auto_copy {
+    char container[AUTO_CONTAINER_DIGITS + 1]; /* the beginning of its id */
+    uint64_t version;                          /* 0: none */
+};
+
 /* From the agent, in ANNOTATION_AUTO_REPORT. */
 struct auto_report {
     char id[AUTO_NAME_MAXIMUM]; /* "auto-TEMPLATE-CLASS", two digests; also an object's name */
@@ -52,6 +58,8 @@ struct auto_report {
      * untouched and asks again; 0: none. It stays in the reports of this serial. */
     uint64_t outdated;
     struct auto_problem why_outdated;
+    /* The container before this one, because the operator may not have seen it end. */
+    struct auto_copy earlier;
 };
 
 enum auto_action {
@@ -92,6 +100,10 @@ char *auto_answer_format(const struct auto_answer *answer, const char *uid);
 /* `id`: of a container, without the name of its runtime. */
 void auto_report_set_container(struct auto_report *report, const char *id);
 bool auto_report_has_container(const struct auto_report *report, const char *id);
+
+/* The last container of the report's pod that was restored, if it is the present or the one before.
+ */
+struct auto_copy auto_report_copy(const struct auto_report *report);
 
 /* Copies a text (NULL: "") into a buffer. Cuts one that is too long between two characters. */
 void auto_copy_text(char *buffer, size_t size, const char *text);

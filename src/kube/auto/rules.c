@@ -32,6 +32,19 @@ bool is_outdated_snapshot(const char *code)
     return text_is_one_of(code, codes);
 }
 
+bool is_edited_workload(const char *code)
+{
+    static const char *const codes[] = {"file-changed",
+                                        "file-missing",
+                                        "model-changed",
+                                        "model-missing",
+                                        "target-template",
+                                        "target-image",
+                                        NULL};
+
+    return text_is_one_of(code, codes);
+}
+
 /* Its packs may be damaged, or have the earlier contents of a Secret. */
 bool is_tainted_snapshot(const char *code)
 {
@@ -63,6 +76,21 @@ bool is_lost_source(const char *code)
 unsigned auto_count_failure(unsigned failures, const char *code)
 {
     return MAX(failures + 1, is_lost_source(code) ? FAILURES_OF_LOST_SOURCE : 0U);
+}
+
+unsigned auto_count_early_end(unsigned ends, bool failed, int64_t seconds)
+{
+    if (seconds >= AUTO_EARLY_SECONDS)
+        return 0;
+    if (failed)
+        return ends + 1;
+    return ends < AUTO_FAULTS ? 0 : ends;
+}
+
+/* As after a lost source, the cold start that follows has to serve, and not to make a version. */
+unsigned auto_failures_of_ends(unsigned ends)
+{
+    return FAILURES_OF_LOST_SOURCE + MAX(ends, (unsigned)AUTO_FAULTS) - AUTO_FAULTS;
 }
 
 unsigned auto_backoff_seconds(unsigned failures)

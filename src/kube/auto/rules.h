@@ -4,10 +4,13 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 enum {
-    /* After so many failed restores in a row, a version is no longer used. */
+    /* After so many failed restores or early ends in a row, a version is no longer used. */
     AUTO_FAULTS = 3,
+    /* A copy that ends by itself within this time has ended early. */
+    AUTO_EARLY_SECONDS = 30 * 60,
     /* The number of templates of one workload that are saved although none is ever restored. */
     AUTO_LONE_TEMPLATES = 3,
     /* How long a start waits for a save that has begun. */
@@ -22,6 +25,10 @@ enum {
  * one helps: it is missing, damaged, refused by the keys, or not valid for the workload. */
 bool is_outdated_snapshot(const char *code);
 
+/* Whether a version is outdated with this code because the user has changed a file, the model or
+ * the container. That is no failure, however often it happens. */
+bool is_edited_workload(const char *code);
+
 /* Whether the version that replaces one with this code must share no data with it. */
 bool is_tainted_snapshot(const char *code);
 
@@ -34,6 +41,14 @@ bool is_lost_source(const char *code);
 
 /* Returns the number of failures in a row after another one with this code (may be NULL). */
 unsigned auto_count_failure(unsigned failures, const char *code);
+
+/* Returns the number of early ends in a row after a copy has run for `seconds`, and has `failed` or
+ * was stopped. From AUTO_FAULTS on, each early end retires its version, and only a copy that lasts
+ * resets the number. So a loop of crashes does not begin anew with the next version. */
+unsigned auto_count_early_end(unsigned ends, bool failed, int64_t seconds);
+
+/* Returns the number of failures for which a version stands that early ends have retired. */
+unsigned auto_failures_of_ends(unsigned ends);
 
 /* Returns the pause before the next save. The first failure is repeated at once. Then the pause is
  * 1, 4, 16 minutes and so on. */

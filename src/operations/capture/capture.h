@@ -57,7 +57,8 @@ struct capture_request {
     struct group_member member;
     unsigned join_seconds; /* limit for all members to start; 0: default */
     bool leave_running;
-    bool needs_own_files; /* "own-files-unknown" and "reads-unknown" are errors, not warnings */
+    bool needs_own_files;  /* "own-files-unknown" and "reads-unknown" are errors, not warnings */
+    bool refuses_services; /* a connection to another service is an error (services.h) */
     enum tcp_policy tcp;
     /* limit for locking CUDA and for the time that the source is frozen; 0: default */
     unsigned timeout_seconds;

@@ -8,6 +8,7 @@
 #include "host/state/file-identity.h"
 #include "operations/capture/container.h"
 #include "operations/capture/preflight.h"
+#include "operations/capture/services.h"
 #include "operations/capture/start-record.h"
 #include "operations/capture/steps.h"
 
@@ -29,7 +30,9 @@ static uint16_t find_hub_port(const struct capture *capture)
 
     choice.name = choice.name ? choice.name : ENGINE_AUTO;
     (void)profile_find(&choice, commands, &profile, NULL);
-    return json_object_get(profile, "model") ? hub_port_of(&target) : 0;
+    return json_object_get(profile, "model") || capture->request->refuses_services
+               ? hub_port_of(&target)
+               : 0;
 }
 
 int capture_run_preflight(struct capture *capture, struct preflight_report *ret_report,
@@ -104,6 +107,8 @@ int capture_check_source(struct capture *capture, struct error *error)
 
     phases_next(&capture->phases, "preflight");
     r = fault_point("capture-check", error);
+    if (r == 0)
+        r = capture_check_services(capture->request, &capture->source, error);
     if (r == 0)
         r = capture_run_preflight(capture, &report, error);
     if (r == 0)

@@ -149,7 +149,7 @@ uint64_t capture_container_file_bytes(const struct capture_container *container)
 }
 
 /* Returns a live process in the container's pid namespace that is not in the tree, or 0. */
-static pid_t find_other_process(const struct capture_source *source, char **ret_command)
+static pid_t find_other_process(const struct capture_source *source, char **ret_name)
 {
     CLEANUP(free_ptr) pid_t *pids = NULL;
     size_t count = 0;
@@ -166,7 +166,7 @@ static pid_t find_other_process(const struct capture_source *source, char **ret_
             continue;
         /* a process that the tree has just started belongs to the tree */
         if (process.state != 'Z' && !process_tree_find(&source->tree, process.ppid)) {
-            *ret_command = text_copy(process.command);
+            *ret_name = process_name(&process);
             return pids[i];
         }
     }
@@ -178,8 +178,8 @@ int capture_container_check_others(const struct capture_source *source, struct e
     uint64_t deadline = clock_now_usec() + (uint64_t)PROBE_TIMEOUT_MSEC * 1000;
 
     for (;;) {
-        CLEANUP(free_ptr) char *command = NULL;
-        pid_t other = find_other_process(source, &command);
+        CLEANUP(free_ptr) char *name = NULL;
+        pid_t other = find_other_process(source, &name);
         uint64_t now = clock_now_usec();
         int status;
 
@@ -189,7 +189,7 @@ int capture_container_check_others(const struct capture_source *source, struct e
         if (now >= deadline)
             return error_set(error, "container-exec", EOPNOTSUPP,
                              "Process %d (%s) was started from outside the container (exec)",
-                             (int)other, command);
+                             (int)other, name);
         (void)process_await_end(other, (int)((deadline - now) / 1000) + 1, &status);
     }
 }

@@ -75,6 +75,7 @@ struct preflight_finding {
     enum preflight_level level;
     pid_t pid;     /* 0: concerns the whole tree or the machine */
     char *command; /* command of that process; NULL if `pid` is 0; owned */
+    char *name;    /* for messages instead, in a container; or NULL; owned */
     char *what;    /* which descriptor, path or process; owned */
     char *details; /* a likely cause or a hint; or NULL; owned */
     /* 1, or the number of findings that this one stands for: they differ only in the descriptor or

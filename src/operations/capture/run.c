@@ -4,6 +4,7 @@
 #include "base/basic/text.h"
 #include "data/format/layout.h"
 #include "data/store/store.h"
+#include "operations/capture/services.h"
 #include "operations/capture/steps.h"
 
 enum {
@@ -60,6 +61,9 @@ static int run_hooks_of_source(const struct capture_request *request, struct cap
         r = capture_check_lasting_refusals(request, error);
     if (r == 0)
         r = source_hooks_ask_canary(series->hooks, error);
+    /* Only now, because a program may connect at its first request. */
+    if (r == 0)
+        r = capture_find_services(request, error);
     /* An engine takes as much again when it wakes, without looking at what is free. */
     if (r == 0 && source_hooks_may_pause(series->hooks))
         r = capture_gpus_measure(series->root, &series->awake_memory, error);

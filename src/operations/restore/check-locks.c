@@ -68,10 +68,14 @@ static char *describe_lock_owner(int fd)
     /* The kernel records only which process took a lock, and a daemon often does that before its
      * last fork(2). So this looks for a process that has the locked file open. */
     for (size_t i = 0; i < count; i++) {
-        if (process_has_locked(pids[i], &file))
-            return process_read(pids[i], &process, NULL) == 0 && process.command
-                       ? text_format("Process %d (%s)", (int)pids[i], process.command)
-                       : text_format("Process %d", (int)pids[i]);
+        CLEANUP(free_ptr) char *name = NULL;
+
+        if (!process_has_locked(pids[i], &file))
+            continue;
+        if (process_read(pids[i], &process, NULL) < 0)
+            return text_format("Process %d", (int)pids[i]);
+        name = process_name(&process);
+        return text_format("Process %d (%s)", (int)pids[i], name);
     }
     return text_copy("Another process");
 }

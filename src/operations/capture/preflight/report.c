@@ -28,6 +28,7 @@ void preflight_report_done(struct preflight_report *report)
 {
     for (size_t i = 0; i < report->count; i++) {
         free(report->findings[i].command);
+        free(report->findings[i].name);
         free(report->findings[i].what);
         free(report->findings[i].details);
     }
@@ -116,6 +117,7 @@ void finding_add(struct inspection *inspection, const char *code, enum preflight
     if (process) {
         finding.pid = process->pid;
         finding.command = text_copy(process->command);
+        finding.name = inspection->request->contained ? process_name(process) : NULL;
     }
     *insert_finding(report, level) = finding;
 }
@@ -123,10 +125,10 @@ void finding_add(struct inspection *inspection, const char *code, enum preflight
 char *preflight_finding_text(const struct preflight_finding *finding)
 {
     CLEANUP(buffer_done) struct buffer text = BUFFER_INIT(65536);
+    const char *shown = finding->name ? finding->name : finding->command;
 
     if (finding->pid)
-        (void)buffer_printf(&text, "process %d (%.60s): ", (int)finding->pid,
-                            finding->command ? finding->command : "?");
+        (void)buffer_printf(&text, "process %d (%.60s): ", (int)finding->pid, shown ? shown : "?");
     (void)buffer_printf(&text, "%s", finding->what);
     if (finding->details)
         (void)buffer_printf(&text, " (%s)", finding->details);

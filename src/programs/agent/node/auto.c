@@ -98,6 +98,10 @@ static void ask_anew(const struct step *step, struct node_pod *pod)
 {
     struct auto_report *report = &pod->question->report;
     unsigned last = report->serial;
+    /* A question without a result is asked again for the same container. */
+    const struct auto_copy earlier = report->state == AUTO_RESTORED || !has_result(report)
+                                         ? auto_report_copy(report)
+                                         : (struct auto_copy){0};
 
     if (pod->pod->automatic->answer.serial > last)
         last = pod->pod->automatic->answer.serial;
@@ -105,6 +109,7 @@ static void ask_anew(const struct step *step, struct node_pod *pod)
         last = task->question > last ? task->question : last;
     *report = identify_pod(step, pod);
     report->serial = last + 1;
+    report->earlier = earlier;
 }
 
 /* Continues where an earlier agent has stopped. Its last report may also arrive late. */
@@ -199,6 +204,7 @@ static void ask_for_other_version(struct step *step, struct node_pod *pod)
     const struct auto_report failed = *report;
 
     ask_anew(step, pod);
+    report->earlier = failed.earlier;
     report->outdated = failed.version;
     report->why_outdated = failed.problem;
     if (++pod->question->outdated < OUTDATED_MAXIMUM)

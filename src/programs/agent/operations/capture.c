@@ -178,6 +178,9 @@ struct capture_request operation_capture_request(struct operation *operation, js
         .group = in_group ? operation->order->group : NULL,
         .member = member,
         .leave_running = true,
+        .refuses_services =
+            operation->order->starts_source &&
+            !text_equal(kube_annotation(operation->pod, ANNOTATION_RECONNECTS), "true"),
         .tcp = settings->tcp,
         .timeout_seconds = settings->checkpoint_timeout_sec,
         .ghost_limit = settings->ghost_limit,

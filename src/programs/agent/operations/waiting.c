@@ -71,9 +71,11 @@ static int report_cold_start(const struct operation *operation, struct error *er
     CLEANUP(free_ptr)
     char *reason = printable_copy(text, length > 0 ? (size_t)length : 0, sizeof text);
 
-    return error_set(error, "target-started", 0,
-                     "Container '%s' has started its program without a restore%s%s",
-                     order->container, *reason ? ": " : "", reason);
+    return error_set(error, "target-started", 0, "Container '%s' has started its program %s%s%s",
+                     order->container,
+                     order->starts_source ? "before its save could begin, so a later one is saved"
+                                          : "without a restore",
+                     *reason ? ": " : "", reason);
 }
 
 static int report_unhooked(const struct operation *operation, struct error *error)

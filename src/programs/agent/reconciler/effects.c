@@ -172,7 +172,7 @@ static void carry_out_effect(struct reconciler *reconciler, const struct effect 
         break;
     case EFFECT_RECORD_END:
         pod_events_record_end(reconciler->recorder, reconciler->settings, effect->pod,
-                              effect->request.kind, effect->result);
+                              effect->request.kind, effect->container, effect->result);
         break;
     case EFFECT_RECORD_COLD:
     case EFFECT_RECORD_TIMEOUT:

@@ -227,12 +227,12 @@ void pod_events_record_start(struct kube_recorder *recorder, const struct pod *p
                              const struct pod_request *request)
 {
     bool capture = request->kind == REQUEST_CAPTURE;
-    const char *saved = request->waits_for_ready ? "When it is ready, the container is saved as"
-                                                 : "Container is being saved as";
+    const char *saved =
+        request->waits_for_ready ? "will be saved, when it is ready, as" : "is being saved as";
     CLEANUP(free_ptr)
-    char *message =
-        text_format("%s snapshot '%s'%s", capture ? saved : "Container is being restored from",
-                    request->id, capture ? "" : reason_to_restore(pod));
+    char *message = text_format("Container '%s' %s snapshot '%s'%s", request->container,
+                                capture ? saved : "is being restored from", request->id,
+                                capture ? "" : reason_to_restore(pod));
 
     record_event(recorder, pod, KUBE_EVENT_NORMAL,
                  capture ? "CheckpointStarted" : "RestoreRequested", message);
@@ -268,12 +268,16 @@ void pod_events_record_delay(struct kube_recorder *recorder, const struct agent_
 }
 
 void pod_events_record_end(struct kube_recorder *recorder, const struct agent_settings *settings,
-                           const struct pod *pod, enum request_kind kind, const json_t *result)
+                           const struct pod *pod, enum request_kind kind, const char *container,
+                           const json_t *result)
 {
     static const char *const reasons[2][2] = {{"CheckpointFailed", "CheckpointSucceeded"},
                                               {"RestoreFailed", "RestoreSucceeded"}};
     bool ok = json_is_true(json_object_get(result, "ok"));
-    CLEANUP(free_ptr) char *message = pod_events_result_text(settings, pod, kind, result);
+    CLEANUP(free_ptr) char *text = pod_events_result_text(settings, pod, kind, result);
+    CLEANUP(free_ptr)
+    char *message = kind == REQUEST_CAPTURE ? text_format("Container '%s': %s", container, text)
+                                            : text_copy(text);
     const json_t *note;
     size_t i;
 

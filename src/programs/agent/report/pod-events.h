@@ -37,4 +37,5 @@ void pod_events_record_start(struct kube_recorder *recorder, const struct pod *p
 void pod_events_record_delay(struct kube_recorder *recorder, const struct agent_settings *settings,
                              const struct pod *pod, enum request_kind kind, const json_t *result);
 void pod_events_record_end(struct kube_recorder *recorder, const struct agent_settings *settings,
-                           const struct pod *pod, enum request_kind kind, const json_t *result);
+                           const struct pod *pod, enum request_kind kind, const char *container,
+                           const json_t *result);

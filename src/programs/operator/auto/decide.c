@@ -8,6 +8,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
+#include "programs/operator/auto/early-ends.h"
 
 #define SECOND_USEC ((int64_t)1000000)
 #define MINUTE_USEC (60 * SECOND_USEC)
@@ -92,9 +93,12 @@ static bool is_unsupported(const struct auto_status *status)
     return status->failures > 0 && text_equal(status->reason.code, "engine-unsupported");
 }
 
+/* A restart of the workload is no cure for copies that end. */
 static bool must_back_off(const struct auto_status *status, const struct auto_pod *pod,
                           int64_t now_usec)
 {
+    if (status->version.retired && now_usec < status->retry_usec)
+        return true;
     return (now_usec < status->retry_usec || is_unsupported(status)) && !is_untried(status, pod);
 }
 
@@ -154,8 +158,9 @@ static void accept_version(struct auto_status *status, const struct auto_facts *
     status->reason = (struct auto_problem){0};
     status->source = (struct auto_source){0};
     record_auto_event(facts, KUBE_EVENT_NORMAL, "Saved",
-                      "Pod %s was saved as version %" PRIu64 " (%s)", pod->name,
-                      pod->report.version, size);
+                      "Pod %s was saved as version %" PRIu64 " (%s)%s%s", pod->name,
+                      pod->report.version, size, *pod->container ? ", with its container " : "",
+                      pod->container);
 }
 
 /* The gate keeps a source from being ready until it is saved. If it is ready earlier, its operation
@@ -208,6 +213,7 @@ static int64_t follow_source_pod(struct auto_status *status, const struct auto_f
     if (same && pod->report.state == AUTO_SAVED && pod->report.version > 0) {
         accept_version(status, facts, pod);
     } else if (!pod || (same && pod->report.state == AUTO_COLD) ||
+               (same && text_equal(pod->report.problem.code, "target-started")) ||
                (same && pod->answered && pod->answer.action != AUTO_SAVE &&
                 pod->answer.action != AUTO_WAIT) ||
                (pod->killed_usec && (!same || pod->ended || pod->report.state >= AUTO_RESTORED))) {
@@ -229,6 +235,8 @@ static void note_restore(struct auto_status *status, const struct auto_pod *pod)
 {
     struct auto_version *version = &status->version;
 
+    if (version->retired)
+        return;
     if (version->witness_count == 0 && !version->outdated) {
         status->failures = 0;
         status->tried_count = 0;
@@ -283,6 +291,8 @@ static bool shows_trouble(const struct auto_status *status, const struct auto_po
         if (text_equal(report->problem.code, consequences[i]))
             return false;
     }
+    if (status->version.retired && report->state != AUTO_NOT_SAVED)
+        return false;
     if (auto_version_is_usable(&status->version) &&
         (report->state == AUTO_NOT_SAVED ||
          (report->version > 0 && report->version != status->version.number)))
@@ -372,6 +382,27 @@ static void count_results(struct auto_status *status, const struct auto_facts *f
         if (pod && needs_counting(status, pod))
             count_result(status, facts, pod);
     }
+}
+
+static void count_early_ends(struct auto_status *status, const struct auto_facts *facts)
+{
+    const struct auto_pod *pod =
+        early_ends_count(status, facts->pods, facts->pod_count, facts->now_usec);
+    struct auto_problem problem;
+
+    if (!pod)
+        return;
+    problem = format_problem(
+        "auto-copies-ended",
+        "Version %" PRIu64 " is no longer used, because %u restored containers "
+        "in a row have ended by themselves, that of pod %s after %d s with "
+        "status %d",
+        status->version.number, status->ends, pod->name,
+        (int)((pod->copy.ended_usec - pod->copy.started_usec) / SECOND_USEC), pod->copy.status);
+    show_problem(status, facts, "Unusable", &problem);
+    status->version.retired = true;
+    status->failures = auto_failures_of_ends(status->ends);
+    status->retry_usec = facts->now_usec + auto_backoff_seconds(status->failures) * SECOND_USEC;
 }
 
 /* Each container is measured once, because a pod may stop being ready and become so again. One that
@@ -485,8 +516,8 @@ static void note_lone_template(struct auto_status *status, const struct auto_fac
     status->skipped = skipped;
 }
 
-/* The pause after a version that was never restored counts from its save. So it delays nothing if a
- * single replica gets a new Secret every day. */
+/* The pause after a version that was never restored counts from its save, so it delays nothing if
+ * that was long ago. */
 static void note_outdated(struct auto_status *status, const struct auto_facts *facts,
                           const struct auto_pod *pod)
 {
@@ -497,7 +528,7 @@ static void note_outdated(struct auto_status *status, const struct auto_facts *f
     record_auto_event(facts, KUBE_EVENT_NORMAL, "Outdated",
                       "Pod %s can't use version %" PRIu64 ": %s [%s]", pod->name, version->number,
                       status->reason.message, status->reason.code);
-    if (version->witness_count == 0)
+    if (version->witness_count == 0 && !is_edited_workload(status->reason.code))
         back_off(status, NULL, version->saved_usec);
 }
 
@@ -539,6 +570,7 @@ static int64_t advance_status(struct auto_status *status, const struct auto_fact
     /* The order of new results is not known, and a success must not hide a failure. */
     count_results(status, facts, true);
     count_results(status, facts, false);
+    count_early_ends(status, facts);
     for (size_t i = 0; i < facts->pod_count; i++)
         measure_restore(status, facts->pods[i]);
     note_use(status, facts);
@@ -619,6 +651,8 @@ bool auto_decide_answer(const struct auto_status *status, const struct auto_pod 
         answer->version = status->source.version;
         return true;
     }
+    if (early_end_is_new(status, pod))
+        return false;
     if (!can_be_restored(status, pod))
         return waits && answer_without_version(status, pod, now_usec, answer);
     if (auto_version_fails_on(version, pod->node) && now_usec < version->fault_usec + BAD_NODE_USEC)

@@ -74,20 +74,65 @@ static bool read_pod_mark(const json_t *object, const char *key, uint64_t *ret_n
            text_to_uint64(mark + strlen(prefix), ret_number) == 0;
 }
 
-static int64_t running_since(const json_t *object, const struct auto_report *report)
+/* `object`: the status of a container, or a state of it. `id`: the beginning of one. */
+static bool has_container_id(const json_t *object, const char *id)
+{
+    const char *url = kube_text(object, "containerID");
+    const char *slash = url ? strrchr(url, '/') : NULL;
+
+    return slash && strncmp(id, slash + 1, AUTO_CONTAINER_DIGITS) == 0;
+}
+
+/* The kubelet gives a pod a reason when it evicts it, or its node shuts down. After a crash of the
+ * node, the runtime does not know why a container has ended. */
+static bool has_ended_by_itself(const json_t *object, const json_t *end)
+{
+    const char *reason = kube_text(end, "reason");
+
+    return !kube_get(object, "metadata", "deletionTimestamp") &&
+           !kube_text(object, "status", "reason") &&
+           !kube_condition_is_true(object, "DisruptionTarget") &&
+           !(reason && text_ends_with(reason, "Unknown"));
+}
+
+static void read_run_of_copy(const json_t *object, const json_t *container, struct auto_pod *pod)
+{
+    const struct auto_copy copy = auto_report_copy(&pod->report);
+    const json_t *running = kube_get(container, "state", "running");
+    const json_t *end = kube_get(container, "state", "terminated");
+    struct auto_run *run = &pod->copy;
+
+    if (running && has_container_id(container, copy.container)) {
+        *run = (struct auto_run){.version = copy.version,
+                                 .started_usec = object_time(kube_text(running, "startedAt"))};
+        return;
+    }
+    if (!has_container_id(end, copy.container))
+        end = kube_get(container, "lastState", "terminated");
+    if (!has_container_id(end, copy.container))
+        return;
+    *run = (struct auto_run){.version = copy.version,
+                             .started_usec = object_time(kube_text(end, "startedAt")),
+                             .ended_usec = object_time(kube_text(end, "finishedAt")),
+                             .status = (int)kube_number(end, "exitCode")};
+    run->failed =
+        has_ended_by_itself(object, end) &&
+        (run->status != 0 || text_equal(kube_text(object, "spec", "restartPolicy"), "Always"));
+}
+
+static void read_pod_containers(const json_t *object, struct auto_pod *pod)
 {
     size_t i;
     json_t *container;
 
     json_array_foreach(kube_get(object, "status", "containerStatuses"), i, container)
     {
-        const char *url = kube_text(container, "containerID");
-        const char *slash = url ? strrchr(url, '/') : NULL;
-
-        if (slash && auto_report_has_container(report, slash + 1))
-            return object_time(kube_text(container, "state", "running", "startedAt"));
+        read_run_of_copy(object, container, pod);
+        if (!has_container_id(container, pod->report.container))
+            continue;
+        AUTO_COPY(pod->container, kube_text(container, "name"));
+        pod->started_usec = object_time(kube_text(container, "state", "running", "startedAt"));
     }
-    return 0;
 }
 
 static void read_pod_messages(const json_t *object, struct auto_pod *pod)
@@ -103,7 +148,7 @@ static void read_pod_messages(const json_t *object, struct auto_pod *pod)
     pod->marked = read_pod_mark(object, ANNOTATION_AUTO_COUNTED, &serial) && serial <= UINT_MAX;
     pod->counted = pod->marked ? (unsigned)serial : 0;
     (void)read_pod_mark(object, ANNOTATION_AUTO_LAST_VERSION, &pod->last_version);
-    pod->started_usec = running_since(object, &pod->report);
+    read_pod_containers(object, pod);
 }
 
 struct auto_pod *auto_pod_read(const json_t *object)

@@ -29,6 +29,15 @@ struct auto_owner {
     char revision[KUBE_NAME_SIZE]; /* of a StatefulSet or DaemonSet: which of its templates */
 };
 
+/* The last restored container of a pod (auto_report_copy()). */
+struct auto_run {
+    uint64_t version;     /* 0: there is none, or the pod's status does not show it */
+    int64_t started_usec; /* by the clock of its node */
+    int64_t ended_usec;   /* 0: it runs */
+    int status;
+    bool failed; /* it has ended by itself or by a probe, and not because its work was done */
+};
+
 /* Times are in microseconds since 1970. */
 struct auto_pod {
     json_t *reference;      /* the pod with only its type, name, uid and version */
@@ -42,6 +51,8 @@ struct auto_pod {
     int64_t ready_usec;     /* 0: it is not ready */
     int64_t killed_usec;    /* the end of its grace period; 0: it is not deleted */
     bool ended;
+    char container[AUTO_NAME_MAXIMUM]; /* the name of that in the report; "": not known */
+    struct auto_run copy;
 
     bool awaits_agent; /* it has ANNOTATION_AGENT_WAIT */
     bool reported;     /* an agent has seen the pod */

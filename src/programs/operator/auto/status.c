@@ -23,6 +23,8 @@ bool auto_version_fails_on(const struct auto_version *version, const char *node)
 
 bool auto_version_is_usable(const struct auto_version *version)
 {
+    if (version->retired)
+        return false;
     if (version->fault_count < AUTO_FAULTS)
         return version->number > 0;
     /* The node is to blame only if the version has worked on another one. */
@@ -107,6 +109,7 @@ static void read_status_version(const json_t *json, struct auto_version *version
     version->purged = status_count(json, "purgedUpTo");
     version->saved_usec = object_time(kube_text(json, "savedAt"));
     version->outdated = json_is_true(json_object_get(json, "outdated"));
+    version->retired = json_is_true(json_object_get(json, "retired"));
     version->witness_count =
         read_node_names(json_object_get(json, "restoredOn"), version->witnesses, AUTO_WITNESSES);
     version->fault_count =
@@ -177,6 +180,8 @@ void auto_status_read(const json_t *object, struct auto_status *status)
         .cold_starts = status_count(json, "coldStarts"),
         .failures = (unsigned)status_count(json, "failures"),
         .retry_usec = object_time(kube_text(json, "retryAt")),
+        .ends = (unsigned)status_count(json, "earlyEnds"),
+        .ended_usec = object_time(kube_text(json, "earlyEndAt")),
         .unused_usec = object_time(kube_text(json, "unusedSince"))};
     AUTO_COPY(status->workload, kube_text(json, "workload"));
     AUTO_COPY(status->reason.code, kube_text(json, "reason"));
@@ -242,11 +247,12 @@ static json_t *format_status_version(const struct auto_version *version)
 
     if (!version->number)
         return json_null();
-    return json_build("{sI sI ss so so so so so so so}", "version", (json_int_t)version->number,
+    return json_build("{sI sI ss so so so so so so so so}", "version", (json_int_t)version->number,
                       "bytes", (json_int_t)version->bytes, "size", size, "digest",
                       text_or_null(version->digest), "purgedUpTo", count_or_null(version->purged),
                       "savedAt", time_or_null(version->saved_usec), "outdated",
-                      version->outdated ? json_true() : json_null(), "restoredOn",
+                      version->outdated ? json_true() : json_null(), "retired",
+                      version->retired ? json_true() : json_null(), "restoredOn",
                       format_node_names(version->witnesses, version->witness_count), "failedOn",
                       format_node_names(version->faults, version->fault_count), "failedAt",
                       time_or_null(version->fault_usec));
@@ -334,7 +340,7 @@ static json_t *format_status_conditions(const struct auto_status *status)
 json_t *auto_status_format(const struct auto_status *status)
 {
     return json_build(
-        "{ss so so so so sI sI sI sI so so so so so so so so so so so so}", "state",
+        "{ss so so so so sI sI sI sI so so so so so so so so so so so so so so}", "state",
         auto_phase_names[auto_status_phase(status)], "workload", text_or_null(status->workload),
         "skipped", status->skipped ? json_true() : json_null(), "source",
         format_status_source(&status->source), "snapshot", format_status_version(&status->version),
@@ -347,5 +353,6 @@ json_t *auto_status_format(const struct auto_status *status)
         "coldSeconds", count_or_null(status->cold_seconds), "restoreSeconds",
         count_or_null(status->restore_seconds), "restoreMeasuredAt",
         time_or_null(status->measured_usec), "triedRevisions", format_tried_revisions(status),
+        "earlyEnds", count_or_null(status->ends), "earlyEndAt", time_or_null(status->ended_usec),
         "conditions", format_status_conditions(status));
 }

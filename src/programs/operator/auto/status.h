@@ -35,6 +35,7 @@ struct auto_version {
     int64_t saved_usec;
     uint64_t purged; /* the versions up to this one have left an object store */
     bool outdated;   /* a pod has found it so */
+    bool retired;    /* its copies have kept ending */
     /* The first nodes that have restored it. */
     char witnesses[AUTO_WITNESSES][KUBE_NAME_SIZE];
     size_t witness_count;
@@ -75,6 +76,8 @@ struct auto_status {
     struct auto_condition ready, saved;
     unsigned failures;  /* of saves and versions, since the last version that was restored */
     int64_t retry_usec; /* no source is chosen before */
+    unsigned ends;      /* early ones of copies, of any version (auto_count_early_end()) */
+    int64_t ended_usec; /* the last of them, by the clock of its node */
     /* The revisions of workloads that have had a source since `failures` was 0. */
     char tried[AUTO_REVISIONS][AUTO_REVISION_SIZE];
     size_t tried_count;
@@ -105,7 +108,7 @@ enum auto_phase auto_status_phase(const struct auto_status *status);
 /* Whether the last AUTO_FAULTS restores have all failed on this node. */
 bool auto_version_fails_on(const struct auto_version *version, const char *node);
 
-/* Whether there is a version, and its failures are few or due to one node. */
+/* Whether there is a version, it is not retired, and its failures are few or due to one node. */
 bool auto_version_is_usable(const struct auto_version *version);
 
 /* Gives the conditions that have changed the time `now_usec`. */

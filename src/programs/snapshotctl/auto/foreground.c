@@ -13,6 +13,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/proc/ending.h"
 #include "base/proc/thread-id.h"
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/signals.h"
@@ -121,6 +122,7 @@ static void watch_command(struct foreground *foreground)
     if (!foreground->attached ||
         workload_load_living(foreground->state, foreground->name, &workload, NULL) < 0)
         return;
+    foreground->main = workload.main;
     foreground->command = workload.main > 0 ? pidfd_of(workload.main) : -1;
     set_leftover_timer(foreground, workload.main > 0 ? 0 : TERMINATE_SECONDS);
 }
@@ -179,6 +181,9 @@ static void receive_signal(struct foreground *foreground)
     if (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT) {
         foreground_interrupt_child(foreground);
         foreground->ending = foreground->ending ? foreground->ending : number;
+        foreground->stopped |= number != SIGHUP &&
+                               (foreground->main == 0 ||
+                                (foreground->command >= 0 && !process_is_ending(foreground->main)));
     }
     pass_to_workload(foreground, &information);
 }

@@ -22,9 +22,11 @@ struct foreground {
     int signals;
     sigset_t former_mask, received;
     int ending;      /* the first signal that has asked for the end, or 0 */
+    bool stopped;    /* one that means nothing else has come before the command began to end */
     int interrupted; /* pidfd of a child that gets SIGTERM before the workload gets such a signal */
     char *name;      /* of the workload; NULL until one has started */
     pid_t supervisor;
+    pid_t main;      /* of the command; 0: not known */
     int command;     /* pidfd, while it runs */
     int timer;       /* after its end, for the processes that remain */
     bool terminated; /* these have got SIGTERM */

@@ -50,6 +50,26 @@ static int64_t history_number(const json_t *json, const char *name, int64_t maxi
     return number < 0 || number > maximum ? 0 : number;
 }
 
+static struct history_run run_of_json(const json_t *json)
+{
+    struct history_run run = {.supervisor_start =
+                                  (uint64_t)history_number(json, "supervisor_start", INT64_MAX),
+                              .version = (uint64_t)history_number(json, "version", INT64_MAX),
+                              .begun = history_number(json, "begun", UINT32_MAX)};
+
+    auto_copy_text(run.name, sizeof run.name, json_member_text(json, "name"));
+    return run;
+}
+
+/* Returns NULL for none. */
+static json_t *run_to_json(const struct history_run *run)
+{
+    return *run->name ? json_build("{ss sI sI sI}", "name", run->name, "supervisor_start",
+                                   (json_int_t)run->supervisor_start, "version",
+                                   (json_int_t)run->version, "begun", (json_int_t)run->begun)
+                      : NULL;
+}
+
 static struct history history_of_json(const json_t *json)
 {
     return (struct history){
@@ -61,6 +81,9 @@ static struct history history_of_json(const json_t *json)
         .faults = (unsigned)history_number(json, "faults", AUTO_FAULTS),
         .failures = (unsigned)history_number(json, "failures", INT32_MAX),
         .retry = history_number(json, "retry", UINT32_MAX),
+        .ends = (unsigned)history_number(json, "ends", INT16_MAX),
+        .finishes = json_is_true(json_object_get(json, "finishes")),
+        .detached = run_of_json(json_object_get(json, "detached")),
         .cold_seconds = (unsigned)history_number(json, "cold_seconds", INT32_MAX),
         .reason =
             auto_problem_of(json_member_text(json, "code"), json_member_text(json, "message")),
@@ -83,13 +106,14 @@ void history_write(const char *state, const struct auto_identity *identity,
     CLEANUP(close_fd) int directory = open_histories(state);
     CLEANUP(free_ptr) char *name = text_format("%s.json", identity->id);
     json_auto_t *json = json_build(
-        "{sI sI sb sb si si sI si ss ss ss ss sO}", "version", (json_int_t)history->version,
-        "saved", (json_int_t)history->saved, "restored", (int)history->restored, "outdated",
-        (int)history->outdated, "faults", (int)history->faults, "failures", (int)history->failures,
-        "retry", (json_int_t)history->retry, "cold_seconds", (int)history->cold_seconds, "code",
-        history->reason.code, "message", history->reason.message, "cold_code",
-        history->why_cold.code, "cold_message", history->why_cold.message, "parts",
-        identity->parts);
+        "{sI sI sb sb si si sI si ss ss ss ss si sb so* sO}", "version",
+        (json_int_t)history->version, "saved", (json_int_t)history->saved, "restored",
+        (int)history->restored, "outdated", (int)history->outdated, "faults", (int)history->faults,
+        "failures", (int)history->failures, "retry", (json_int_t)history->retry, "cold_seconds",
+        (int)history->cold_seconds, "code", history->reason.code, "message",
+        history->reason.message, "cold_code", history->why_cold.code, "cold_message",
+        history->why_cold.message, "ends", (int)history->ends, "finishes", (int)history->finishes,
+        "detached", run_to_json(&history->detached), "parts", identity->parts);
     CLEANUP(free_ptr) char *text = json_dumps(json, JSON_INDENT(2));
 
     if (directory >= 0 && text)
@@ -183,6 +207,8 @@ void history_note_restore(struct history *history, uint64_t version)
 {
     *history = (struct history){.version = version,
                                 .restored = true,
+                                .ends = history->ends,
+                                .finishes = history->finishes,
                                 .cold_seconds = history->cold_seconds,
                                 .why_cold = history->why_cold};
 }
@@ -201,14 +227,44 @@ void history_note_failed_save(struct history *history, const struct error *failu
     history_back_off(history, failure, failure->code, now);
 }
 
+/* The status 0 is a failure for a server, but not for a program that has finished its work. */
+void history_note_end(struct history *history, const struct history_run *run,
+                      const struct history_end *end)
+{
+    const bool failed = !end->stopped && (end->status != 0 || !history->finishes);
+    CLEANUP(free_ptr) char *message = NULL;
+
+    if (run->version == 0)
+        history->finishes = !end->stopped && end->status == 0;
+    if (run->version == 0 || run->version != history->version || history->faults == AUTO_FAULTS)
+        return;
+    history->ends = auto_count_early_end(history->ends, failed, end->date - run->begun);
+    if (!failed || history->ends < AUTO_FAULTS)
+        return;
+    message = text_format("%u restored programs in a row have ended by themselves, the last one "
+                          "after %d s with status %d",
+                          history->ends, (int)(end->date - run->begun), end->status);
+    history->faults = AUTO_FAULTS;
+    history->failures = auto_failures_of_ends(history->ends);
+    history->retry = end->date + auto_backoff_seconds(history->failures);
+    history->reason = auto_problem_of("auto-copies-ended", message);
+}
+
+bool history_has_retired(const struct history *history, uint64_t version)
+{
+    return version == history->version && history->faults == AUTO_FAULTS &&
+           text_equal(history->reason.code, "auto-copies-ended");
+}
+
 bool history_note_failed_restore(struct history *history, uint64_t version,
                                  const struct error *failure, int64_t now)
 {
     if (version > 0 && version != history->version)
         history_set_version(history, version);
     if (is_outdated_snapshot(failure->code) || error_is(failure, "own-privileges")) {
-        /* The pause counts from the save. So it delays nothing if a file changes every day. */
-        if (history->version > 0 && !history->restored && !history->outdated)
+        /* The pause counts from the save, so it delays nothing if that was long ago. */
+        if (history->version > 0 && !history->restored && !history->outdated &&
+            !is_edited_workload(failure->code))
             history_back_off(history, failure, NULL, history->saved ? history->saved : now);
         history->outdated = true;
         return true;
@@ -226,9 +282,13 @@ int history_check_save(const struct history *history, const struct history_sibli
                        int64_t now, struct error *error)
 {
     CLEANUP(free_ptr) char *date = clock_format_date((time_t)history->retry);
-
     /* A date too far ahead is from a clock that was wrong. */
-    if (now < history->retry && history->retry - now <= auto_backoff_seconds(history->failures))
+    const bool waits =
+        now < history->retry && history->retry - now <= auto_backoff_seconds(history->failures);
+
+    if (waits && history_has_retired(history, history->version))
+        return error_set(error, "auto-backoff", 0, "The next attempt is after %s", date);
+    if (waits)
         return error_set(error, "auto-backoff", 0,
                          "The next attempt is after %s, because the last ones have failed: %s (%s)",
                          date, history->reason.message, history->reason.code);

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -14,15 +15,32 @@
 #include "kube/auto/messages.h"
 #include "programs/snapshotctl/auto/identity.h"
 
-/* Dates are in seconds since 1970. May be zeroed. */
+/* The workload of a start. Dates are in seconds since 1970. */
+struct history_run {
+    char name[NAME_MAX + 1];   /* "": none */
+    uint64_t supervisor_start; /* tells it from a later one with this name */
+    uint64_t version;          /* that was restored; 0: it has started cold */
+    int64_t begun;
+};
+
+struct history_end {
+    int64_t date;
+    int status;
+    bool stopped; /* it has not ended by itself */
+};
+
+/* May be zeroed. */
 struct history {
     bool known;       /* the id was started before */
     uint64_t version; /* that was last saved or tried; 0: none */
     int64_t saved;    /* when this machine saved that version; 0: not known, or it was restored */
     bool restored, outdated;
-    unsigned faults;   /* failed restores of that version in a row */
-    unsigned failures; /* saves in a row that have failed or were of no use */
-    int64_t retry;     /* no save before this date */
+    unsigned faults;             /* failed restores of that version in a row */
+    unsigned failures;           /* saves in a row that have failed or were of no use */
+    int64_t retry;               /* no save before this date */
+    unsigned ends;               /* early ones of copies, of any version (auto_count_early_end()) */
+    bool finishes;               /* the last cold start has ended by itself, with the status 0 */
+    struct history_run detached; /* whose end the next start looks for */
     unsigned cold_seconds;
     struct auto_problem reason;   /* of the last fault or failure */
     struct auto_problem why_cold; /* of the last cold start; only for `doctor --report` */
@@ -51,6 +69,11 @@ void history_note_restore(struct history *history, uint64_t version);
 void history_note_save(struct history *history, uint64_t version, unsigned cold_seconds,
                        int64_t now);
 void history_note_failed_save(struct history *history, const struct error *failure, int64_t now);
+void history_note_end(struct history *history, const struct history_run *run,
+                      const struct history_end *end);
+
+/* Whether the version is no longer used because of early ends. `reason` describes them then. */
+bool history_has_retired(const struct history *history, uint64_t version);
 
 /* `version`: 0 if none was found. Returns whether a new version would help. */
 bool history_note_failed_restore(struct history *history, uint64_t version,

@@ -15,6 +15,7 @@
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/auto/outcome.h"
 #include "programs/snapshotctl/auto/rights.h"
+#include "programs/snapshotctl/auto/watch.h"
 #include "programs/snapshotctl/auto/work.h"
 #include "programs/snapshotctl/launch.h"
 
@@ -24,6 +25,7 @@ struct auto_start {
     uint64_t begun_usec;
     struct auto_identity identity;
     struct history history;
+    struct history_run run;
     struct foreground foreground;
     uint16_t port;
     struct port_gate gate;
@@ -93,6 +95,10 @@ static bool is_worth_saving(struct auto_start *start, uint64_t version)
     bool saves = !is_taken &&
                  history_note_failed_restore(&start->history, version, &outcome->not_restored, now);
 
+    if (error_is(&outcome->not_restored, "auto-backoff") &&
+        history_has_retired(&start->history, version))
+        (void)error_set(&outcome->not_restored, "auto-copies-ended", 0, "%s",
+                        start->history.reason.message);
     if (saves && version == 0 && is_new)
         explain_missing_snapshot(&outcome->not_restored, &siblings);
     saves = saves && history_check_save(&start->history, &siblings, now, &outcome->not_saved) == 0;
@@ -130,6 +136,7 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
     outcome->seconds = clock_seconds_since(start->begun_usec);
     foreground_follow(&start->foreground, name, (pid_t)attempt_number(&attempt, "supervisor"));
     outcome->version = attempt_number(&attempt, "version");
+    start->run = watch_begin(start->state, name, outcome->version);
     outcome->cold_seconds = start->history.cold_seconds;
     print_outcome(start);
     history_note_restore(&start->history, outcome->version);
@@ -157,6 +164,7 @@ static int start_cold(struct auto_start *start, bool saves, struct error *error)
     if (saves)
         start->tracing = recorder_keep_tracing(start->state, workload.name);
     foreground_follow(&start->foreground, workload.name, supervisor.pid);
+    start->run = watch_begin(start->state, workload.name, 0);
     start->work.name = start->foreground.name;
     start->work.root = workload.root;
     return 0;
@@ -199,7 +207,7 @@ static bool failure_counts(const struct auto_start *start, const struct attempt 
 {
     const struct error *failure = &attempt->failure;
     const bool is_excused = program_has_ended(failure) || error_is(failure, "auto-other-source") ||
-                            error_is(failure, "interrupted");
+                            error_is(failure, "interrupted") || error_is(failure, "auto-connected");
 
     return !start->foreground.ending &&
            (attempt->stage == ATTEMPT_PREPARED || (attempt->stage != ATTEMPT_BEGUN && !is_excused));
@@ -321,6 +329,8 @@ static int restore_or_start(struct auto_start *start, struct error *error)
         start->identity = auto_identity_read(start->request);
         start->outcome.id = start->work.id = start->identity.id;
         start->history = history_read(start->state, start->identity.id);
+        watch_note_end(start->state, &start->history.detached, false, &start->history);
+        start->history.detached = (struct history_run){0};
         if (try_restore(start, &saves))
             return 0;
     }
@@ -357,6 +367,26 @@ static int announce_detached(struct auto_start *start, struct error *error)
     return r;
 }
 
+/* Nobody sees the end of a detached workload, so the next start looks for it. */
+static void record_run(struct auto_start *start)
+{
+    const struct foreground *foreground = &start->foreground;
+    /* A signal to all processes may have ended the program before it has arrived here. */
+    const bool stopped = foreground->stopped || (foreground->ending && foreground->status == 0);
+    struct history history;
+
+    if (!start->outcome.id)
+        return;
+    history = history_read(start->state, start->identity.id);
+    if (!history.known)
+        return;
+    if (foreground->attached)
+        watch_note_end(start->state, &start->run, stopped, &history);
+    else
+        history.detached = start->run;
+    history_write(start->state, &start->identity, &history);
+}
+
 static int run_as_workload(struct auto_start *start, bool attached, struct error *error)
 {
     struct foreground *foreground = &start->foreground;
@@ -370,6 +400,8 @@ static int run_as_workload(struct auto_start *start, bool attached, struct error
     port_gate_open(&start->gate);
     if (r == 0 && attached && foreground->name)
         foreground_await_end(foreground);
+    if (r == 0)
+        record_run(start);
     foreground_flush(foreground);
     if (r == 0)
         r = attached ? foreground_exit_status(foreground) : announce_detached(start, error);

@@ -177,6 +177,7 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
         .id = work->id,
         .leave_running = true,
         .needs_own_files = true,
+        .refuses_services = true,
         .tcp = TCP_KEEP,
         .compression = is_local ? COMPRESSION_NONE : COMPRESSION_AUTO,
         /* A new machine would lack a model that this start has downloaded. */

@@ -81,6 +81,7 @@ static void test_what_counts(void **state)
         {"'securityContext':{},", "'securityContext':{'fsGroup':5},", true},
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-engine':'vllm',", true},
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-profile':'{}',", true},
+        {"'annotations':{", "'annotations':{'nvidia.com/snapshot-reconnects':'true',", true},
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-engine':'auto',", false},
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-model':'/m',", true},
         {"'annotations':{", "'annotations':{'nvidia.com/snapshot-model':'',", false},

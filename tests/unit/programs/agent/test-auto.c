@@ -144,6 +144,9 @@ static void take_report(struct world *world, const char *text)
     if (report.outdated)
         (void)buffer_printf(&world->log, " (not @%d: %s)", (int)report.outdated,
                             report.why_outdated.code);
+    if (report.earlier.version)
+        (void)buffer_printf(&world->log, " (after %s @%d)", report.earlier.container,
+                            (int)report.earlier.version);
 }
 
 static void step_world(struct world *world, struct event event);
@@ -325,6 +328,18 @@ static void test_source(void **state)
            {700, CRASHES, NULL, ""},
            {701, RUNS, "c2", "sign c2; report 2 waiting"},
            {702, ANSWER, "2 restore 7", "restore 7; report 2 restoring"});
+}
+
+/* The operator may see the end of a copy only when the next container has asked. */
+static void test_next_container_names_the_copy(void **state)
+{
+    (void)state;
+    EXPECT(STARTS_SOURCE,
+           {610, ENDS, "ok", "event end; report 1 saved @7 512 B"},
+           {701, RUNS, "c2", "sign c2; report 2 waiting"},
+           {702, ANSWER, "2 restore 7", "restore 7; report 2 restoring"},
+           {703, ENDS, "ok", "event end; report 2 restored @7"},
+           {720, RUNS, "c3", "sign c3; report 3 waiting (after c2 @7)"});
 }
 
 /* It is neither killed nor notified, and only a killed operation is repeated. */
@@ -631,6 +646,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_source),
+        cmocka_unit_test(test_next_container_names_the_copy),
         cmocka_unit_test(test_source_fails),
         cmocka_unit_test(test_source_is_replaced),
         cmocka_unit_test(test_restore_after_prefetch),

@@ -48,7 +48,7 @@ static void a_lost_source_waits_at_once(void **state)
 
 static void versions_that_are_never_restored_wait_from_their_save(void **state)
 {
-    const struct error failure = failure_of("file-changed");
+    const struct error failure = failure_of("snapshot-damaged");
     struct history history = {0};
 
     (void)state;
@@ -62,6 +62,64 @@ static void versions_that_are_never_restored_wait_from_their_save(void **state)
         assert_int_equal(history.failures, version);
         assert_int_equal(may_save(&history, saved + 2), version == 1);
         assert_true(may_save(&history, saved + DAY));
+    }
+}
+
+static void edits_are_no_failures(void **state)
+{
+    const struct error failure = failure_of("file-changed");
+    struct history history = {0};
+
+    (void)state;
+    for (unsigned version = 1; version <= 9; version++) {
+        history_note_save(&history, version, 20, NOW);
+        assert_true(history_note_failed_restore(&history, version, &failure, NOW));
+        assert_true(may_save(&history, NOW));
+    }
+    assert_int_equal(history.failures, 0);
+}
+
+/* Returns whether that has retired the version. */
+static bool end_copy(struct history *history, uint64_t version, int seconds, int status,
+                     bool stopped)
+{
+    history_note_restore(history, version);
+    history_note_end(history, &(struct history_run){.version = version, .begun = NOW - seconds},
+                     &(struct history_end){.date = NOW, .status = status, .stopped = stopped});
+    return history_has_retired(history, version);
+}
+
+static void early_ends_outlive_their_version(void **state)
+{
+    struct history history = {0};
+
+    (void)state;
+    for (unsigned i = 1; i <= AUTO_FAULTS; i++)
+        assert_int_equal(end_copy(&history, 1, 5, 1, false), i == AUTO_FAULTS);
+    assert_false(may_save(&history, NOW + 959));
+    assert_true(may_save(&history, NOW + 960));
+    history_note_save(&history, 2, 20, NOW);
+    assert_false(end_copy(&history, 2, 5, 0, true));
+    assert_true(end_copy(&history, 2, 5, 1, false));
+    assert_false(may_save(&history, NOW + 3839));
+    history_note_save(&history, 3, 20, NOW);
+    assert_false(end_copy(&history, 3, AUTO_EARLY_SECONDS, 1, false));
+    assert_false(end_copy(&history, 3, 5, 1, false));
+    assert_int_equal(history.ends, 1);
+    assert_false(end_copy(&history, 3, 5, 1, true));
+    assert_int_equal(history.ends, 0);
+}
+
+static void a_program_may_finish_as_it_does_after_a_cold_start(void **state)
+{
+    (void)state;
+    for (int stopped = 0; stopped <= 1; stopped++) {
+        struct history history = {0};
+
+        history_note_end(&history, &(struct history_run){0},
+                         &(struct history_end){.stopped = stopped});
+        for (unsigned i = 1; i <= AUTO_FAULTS; i++)
+            assert_int_equal(end_copy(&history, 1, 5, 0, false), stopped && i == AUTO_FAULTS);
     }
 }
 
@@ -109,6 +167,9 @@ int main(void)
         cmocka_unit_test(failed_saves_wait_longer_each_time),
         cmocka_unit_test(a_lost_source_waits_at_once),
         cmocka_unit_test(versions_that_are_never_restored_wait_from_their_save),
+        cmocka_unit_test(edits_are_no_failures),
+        cmocka_unit_test(early_ends_outlive_their_version),
+        cmocka_unit_test(a_program_may_finish_as_it_does_after_a_cold_start),
         cmocka_unit_test(troubles_of_the_machine_replace_no_version),
         cmocka_unit_test(a_new_version_has_no_faults),
         cmocka_unit_test(ids_of_the_label_and_of_users_are_not_ours),

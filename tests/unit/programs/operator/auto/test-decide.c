@@ -145,7 +145,7 @@ static struct auto_pod *find_outdated(struct bench *bench, uint64_t version)
     struct auto_pod *pod = add_pod(bench, "a");
 
     pod->report.outdated = version;
-    pod->report.why_outdated = auto_problem_of("target-template", "why");
+    pod->report.why_outdated = auto_problem_of("snapshot-damaged", "why");
     return pod;
 }
 
@@ -277,7 +277,7 @@ static void test_outdated_versions(void **state)
     save(bench, find_outdated(bench, 2), 3);
     expect_cold(bench, find_outdated(bench, 3), "auto-backoff");
     expect_phase(bench, OUTDATED);
-    expect_ready(bench, "TargetTemplate", bench->facts.now_usec);
+    expect_ready(bench, "SnapshotDamaged", bench->facts.now_usec);
     assert_int_equal(ask(bench, add_pod(bench, "b")), AUTO_RESTORE);
     bench->facts.now_usec += MINUTE;
     assert_int_equal(ask(bench, source = find_outdated(bench, 3)), AUTO_SAVE);
@@ -449,6 +449,80 @@ static void fail_to_save(struct bench *bench, struct auto_pod *pod)
     finish(bench, pod, AUTO_NOT_SAVED, 0, "io-uring-in-use");
 }
 
+static void test_edits_are_no_failures(void **state)
+{
+    struct bench *bench = *state;
+
+    save(bench, add_pod(bench, "a"), 1);
+    for (uint64_t version = 1; version < 9; version++) {
+        struct auto_pod *pod = find_outdated(bench, version);
+
+        pod->report.why_outdated = auto_problem_of("file-changed", "why");
+        save(bench, pod, version + 1);
+    }
+    assert_int_equal(bench->status.failures, 0);
+}
+
+static void test_late_agents_are_no_failures(void **state)
+{
+    struct bench *bench = *state;
+
+    for (int i = 0; i < 3; i++) {
+        struct auto_pod *pod = add_pod(bench, "a");
+
+        assert_int_equal(ask(bench, pod), AUTO_SAVE);
+        finish(bench, pod, AUTO_NOT_SAVED, 0, "target-started");
+    }
+}
+
+/* The pod is restored, and its next container asks after `seconds`. Returns the answer. */
+static int crash_copy(struct bench *bench, struct auto_pod *pod, int seconds)
+{
+    const int64_t started = bench->facts.now_usec;
+
+    finish(bench, pod, AUTO_RESTORED, pod->answer.version, "");
+    bench->facts.now_usec += seconds * SECOND;
+    pod->copy = (struct auto_run){pod->answer.version, started, bench->facts.now_usec, 1, true};
+    pod->report =
+        (struct auto_report){.id = ID, .serial = pod->report.serial + 1, .state = AUTO_WAITING};
+    pod->answered = false;
+    if (seconds < AUTO_EARLY_SECONDS)
+        assert_int_equal(answer(bench, pod), NO_ANSWER); /* from a status that is behind */
+    decide(bench);
+    return ask(bench, pod);
+}
+
+static void test_early_ends_retire_versions(void **state)
+{
+    struct bench *bench = *state;
+    struct auto_pod *pod;
+
+    save(bench, add_pod(bench, "a"), 1);
+    assert_int_equal(ask(bench, pod = add_pod(bench, "a")), AUTO_RESTORE);
+    for (int i = 1; i <= AUTO_FAULTS; i++)
+        assert_int_equal(crash_copy(bench, pod, 20),
+                         i < AUTO_FAULTS ? AUTO_RESTORE : AUTO_START_COLD);
+    finish(bench, pod, AUTO_COLD, 0, "auto-backoff");
+    expect_phase(bench, FAILED);
+    expect_ready(bench, "AutoCopiesEnded", bench->facts.now_usec);
+    expect_cold(bench, add_owned_pod(bench, "ReplicaSet", "restarted", ""), "auto-backoff");
+    assert_int_equal(bench->due, bench->facts.now_usec + 16 * MINUTE);
+
+    bench->facts.now_usec = bench->due;
+    save(bench, add_pod(bench, "a"), 2);
+    assert_int_equal(ask(bench, pod = add_pod(bench, "a")), AUTO_RESTORE);
+    assert_int_equal(crash_copy(bench, pod, 20), AUTO_START_COLD);
+    assert_int_equal(bench->due, bench->facts.now_usec + 64 * MINUTE);
+
+    bench->facts.now_usec = bench->due;
+    save(bench, add_pod(bench, "a"), 3);
+    assert_int_equal(ask(bench, pod = add_pod(bench, "a")), AUTO_RESTORE);
+    assert_int_equal(crash_copy(bench, pod, AUTO_EARLY_SECONDS), AUTO_RESTORE);
+    assert_int_equal(crash_copy(bench, pod, 20), AUTO_RESTORE);
+    assert_int_equal(bench->status.ends, 1);
+    expect_phase(bench, READY);
+}
+
 static void test_each_revision_has_one_attempt(void **state)
 {
     struct bench *bench = *state;
@@ -588,6 +662,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_owners_are_bounded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_second_pod_ends_skipping, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_trouble_shows_until_its_cure, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_edits_are_no_failures, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_late_agents_are_no_failures, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_early_ends_retire_versions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_each_revision_has_one_attempt, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_attempts_of_revisions_are_bounded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_numbers_are_not_used_again, set_up, tear_down),
