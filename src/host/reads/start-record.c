@@ -174,8 +174,10 @@ static void note_traced_call(struct lookups *lookups, const json_t *task,
         return; /* it is about an open file */
     if (!path || (*path != '/' && !directory)) {
         if (event->result >= 0 || event->result == -ENOENT)
-            (void)error_set(&lookups->problem, "reads-unknown", 0,
-                            "The start has used a file or folder whose path is not known");
+            (void)error_set(
+                &lookups->problem, "reads-unknown", 0,
+                "The start has used a file or folder whose path is not known (system call %d)",
+                event->number);
         return;
     }
     lookup = lookups_resolve(lookups, directory, path, does_call_follow_link(call, flags));

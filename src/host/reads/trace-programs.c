@@ -145,7 +145,7 @@ static void send_event_with_path(struct trace_program *program, const struct tra
     SET(R2, PATH_MAX);
     COPY(R3, PATH);
     CALL(helper);
-    end_unless(program, BPF_JNE, R0, 1);
+    end_unless(program, BPF_JGT, R0, 1); /* its length is 0 or 1, depending on the kernel */
     is_read = JUMP_IF(BPF_JLE, R0, PATH_MAX);
     SET(R0, 0);
     LAND(is_read);
