@@ -183,13 +183,11 @@ def test_a_manifest_gets_no_link_to_a_file_of_root_and_hides_none(machine, comma
     serve_as_nobody(machine, command, "started cold ", f"Can't restore {link['path']}")
 
 
-def test_a_store_that_others_may_write_to_is_not_used(machine):
+def test_a_store_that_everybody_may_write_to_is_not_used(machine):
     store = machine.folder / "shared"
     expect_saved(machine, vllm(), "--store", store)
-    for mode in (0o1777, 0o770):
-        store.chmod(mode)
-        expect_unsaved(machine, vllm(), "--store", store, why=f"Other users may write to the store {store} [storage]")
-    store.chmod(0o755)
+    store.chmod(0o1777)
+    expect_unsaved(machine, vllm(), "--store", store, why=f"Everybody may write to the store {store} [storage]")
+    store.chmod(0o775)
+    os.chown(store, NOBODY, NOBODY)  # as on NFS with root_squash
     expect_restored(machine, vllm(), "--store", store)
-    os.chown(store, NOBODY, NOBODY)
-    expect_unsaved(machine, vllm(), "--store", store, why=f"belongs to user {NOBODY} [storage]")

@@ -29,21 +29,14 @@ static int check_machine_can_save(const struct store *store, struct error *error
     return store_check_keys(store, error);
 }
 
-/* Nobody has asked for this snapshot, so its writers must be those who could run the command. */
-static int check_writers_of_store(const struct auto_work *work, const struct store *store,
-                                  struct error *error)
+/* The caller has chosen the owner and the group of the store as its writers, as with a bucket. */
+static int check_writers_of_store(const struct store *store, struct error *error)
 {
-    const struct workload_user *user = work->request->workload->user;
     const char *directory = store_directory(store);
     struct stat st;
 
-    if (!directory || stat(directory, &st) < 0)
-        return 0;
-    if (st.st_mode & (S_IWGRP | S_IWOTH))
-        return error_set(error, "storage", 0, "Other users may write to the store %s", directory);
-    if (st.st_uid != 0 && !(user && st.st_uid == user->credentials.users[0]))
-        return error_set(error, "storage", 0, "The store %s belongs to user %u", directory,
-                         st.st_uid);
+    if (directory && stat(directory, &st) == 0 && st.st_mode & S_IWOTH)
+        return error_set(error, "storage", 0, "Everybody may write to the store %s", directory);
     return 0;
 }
 
@@ -155,7 +148,7 @@ void auto_restore(struct attempt_child *child)
     int r = auto_work_open_store(work, &store, NULL, &failure);
 
     if (r == 0)
-        r = check_writers_of_store(work, store, &failure);
+        r = check_writers_of_store(store, &failure);
     if (r == 0)
         r = restore_newest(child, store, &failure);
     attempt_send_end(child, &failure);
