@@ -7,7 +7,10 @@ foreach name : ['vllm', 'sglang', 'trtllm-serve']
     command: ['ln', '-sf', 'engine-server', '@OUTPUT@'], build_by_default: true)
 endforeach
 
-suite_programs += engine_servers
+differential_server = executable('differential-server', 'differential-servers/server.c',
+  dependencies: threads, override_options: uninstrumented)
+
+suite_programs += [engine_servers, differential_server]
 
 suites += {
   'engines/auto': {'long': true},
@@ -16,6 +19,7 @@ suites += {
   'engines/auto-files': {'long': true},
   'engines/auto-gpus': {},
   'engines/auto-user': {},
+  'engines/differential': {'long': true, 'slow': true},
   'engines/doctor-report': {},
   'engines/guides': {'long': true},
   'engines/health': {'long': true},
