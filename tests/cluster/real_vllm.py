@@ -272,33 +272,44 @@ def test_vllm_model(bench):
 
 @by_name  # in the suite engines-long
 def test_vllm_cache(bench):
-    """Ten restores of vLLM need no new version, although its cache changes. A changed module of Python does"""
+    """Ten restores of vLLM need no new version, although its caches change. A changed module of Python does"""
     cluster, volume = bench.cluster, bench.cluster.directory / "volumes/vllm-shared"
     shutil.copytree(stores.runtime("vllm") / "cache", volume / "written")
     (volume / "modules").mkdir()
     (volume / "modules/sitecustomize.py").write_text("VERSION = 1")
     cluster.claim_folder(volume.name, volume, NAMESPACE)
+    models = cluster.directory / "volumes/vllm-hub"
+    hub.download(models / "hub/models--org--small", "first", stores.runtime("vllm") / "model")
+    other_model = volume / "other-model"
+    other_model.mkdir()
+    shutil.copy(stores.runtime("vllm") / "model/config.json", other_model)
     deployment, _ = example(cluster)
+    use_models(cluster, deployment, models)
     container = container_of(deployment)
+    container["command"][container["command"].index("/models")] = "org/small"
     spec_of(deployment)["volumes"].append({"name": "shared", "persistentVolumeClaim": {"claimName": volume.name}})
     container["volumeMounts"] += [
         {"name": "shared", "subPath": "written", "mountPath": f"{server_images.VLLM_FOLDER}/cache"},
         {"name": "shared", "subPath": "modules", "mountPath": "/modules"}]
-    container["env"] = [{"name": "PYTHONPATH", "value": "/modules"}]
+    container["env"] = [{"name": "PYTHONPATH", "value": "/modules"}, {"name": "HF_HOME", "value": "/models"}]
     container["args"] = []
     del container["lifecycle"]
     cached = [file for file in (volume / "written").rglob("*") if file.is_file()]
     expect(cached, "files in the cache of the installation")
     with deployed(cluster, deployment):
         source, = settled(cluster, NAME, START_SECONDS)
-        snapshot_of(cluster, source, state="Ready")
+        name, first = name_of(snapshot_of(cluster, source, state="Ready")), answers(cluster)
         for number in range(10):
             scale(cluster, NAME, 0)
             for file in cached:  # as the pods of other models and versions do
                 file.write_bytes(file.read_bytes() + b" ")
                 file.with_name(f"{number}-{file.name}").write_text("new")
+            hub.download(models / f"hub/models--org--other-{number}", "first", other_model)
+            (volume / f"modules/job-{number}.log").write_text("done")
             expect_states(cluster, scale(cluster, NAME, 1, START_SECONDS), "restored")
+            equal(answers(cluster), first)
         snapshot_of(cluster, source, state="Ready", restores=10, coldStarts=1)
+        equal([one for one in bench.store(NAMESPACE).versions() if one.startswith(name)], [f"{name}.v1"], "versions")
 
         scale(cluster, NAME, 0)
         (volume / "modules/sitecustomize.py").write_text("VERSION = 2")
