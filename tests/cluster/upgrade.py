@@ -88,6 +88,8 @@ def test_upgrade(bench):
     equal((reasons.count("CheckpointStarted"), "CheckpointFailed" in reasons), (1, False), f"one attempt in {reasons}")
     snapshot_of(cluster, saved, state="Ready", saves=1)
     equal({name_of(pod): servers.ask(cluster, pod) for pod in settled(cluster, "before")}, answers, "pods from before")
+    # The new agents have the variables of the old ones, and would halt the saves that follow.
+    agent_faults.halt_operations(cluster, bench.agents, None)
     # One pod is prepared as the release did that, and the other one by today's webhook.
     later = scale(cluster, "during", 2)
     stock = with_label(server(cluster, "before", "n2"))
