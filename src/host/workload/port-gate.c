@@ -58,8 +58,11 @@ static int set_up_gate(struct port_gate *gate)
     for (int i = 0; (r == -EPERM || r == -EBUSY) && i < QUEUE_TRIES; i++) {
         gate->queue = (uint16_t)(FIRST_QUEUE + i);
         r = configure_queue(gate, NFQNL_CFG_CMD_BIND);
+        /* The table of a gate that has just opened may outlive its queue. */
+        if (r == 0 && (r = gate_table_create(gate->table, gate->port, gate->queue)) < 0)
+            (void)configure_queue(gate, NFQNL_CFG_CMD_UNBIND);
     }
-    return r < 0 ? r : gate_table_create(gate->table, gate->port, gate->queue);
+    return r;
 }
 
 static bool listens_on_port(const struct socket_entry *entry, const void *port)
