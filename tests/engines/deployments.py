@@ -203,5 +203,7 @@ def random_harmless_change(deployment, root, chance, value):
     changes = [(append_to_log, LOG), (append_to_log, f"job-{value}.log")]
     if present := [name for name in [*deployment.files, *deployment.needed] if (root / name).exists()]:
         name = chance.choice(present)
-        changes += [(copy_again, name), (append_to_log, os.path.join(os.path.dirname(name), f"job-{value}.log"))]
+        changes.append((append_to_log, os.path.join(os.path.dirname(name), f"job-{value}.log")))
+        if not name.endswith(".db"):  # SQLite does not write to a copy of the file that it has open
+            changes.append((copy_again, name))
     return chance.choice(changes)

@@ -127,9 +127,30 @@ def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
     expect_saved(machine, *command, why=f"{home}/runs is new", cwd=home)
 
 
-def test_a_start_that_counts_is_saved_only_if_that_may_differ(machine, home):
+def test_a_first_start_does_not_stand_for_the_later_ones(machine, home):
+    command = server(machine, "first = not os.path.exists('mark'); first and open('mark', 'w').close()", "first")
+    equal(expect_saved(machine, *command, cwd=home), True)
+    equal(expect_saved(machine, *command, why=f"{home}/mark is new", cwd=home), False)
+    equal(expect_restored(machine, *command, cwd=home), False)
+
+
+def test_an_open_database_is_not_exchanged_for_a_copy(machine, home):
+    def database(path):
+        start = f"import sqlite3; db = sqlite3.connect('{path}'); db.execute('create table if not exists t(a)')"
+        return server(machine, start, "(db.execute('insert into t values (1)'), db.rollback(), 'written')[2]")
+
+    equal(expect_saved(machine, *database("app.db"), cwd=home), "written")
+    shell(home, "cp app.db copy; mv copy app.db")
+    equal(expect_saved(machine, *database("app.db"), why="app.db has been replaced", cwd=home), "written")
+    equal(expect_restored(machine, *database("app.db"), cwd=home), "written")
+    expect_unsaved(machine, *database(machine.folder / "app.db"), why="to which SQLite would not write", cwd=home)
+
+
+@pytest.mark.parametrize("start", ["count = int(read('count')) + 1; pathlib.Path('count').write_text(str(count))",
+                                   "open('count', 'a').write('0'); count = len(read('count')) - 1"],
+                         ids=["overwrites", "appends"])
+def test_a_start_that_counts_is_saved_only_if_that_may_differ(machine, home, start):
     write(home / "count", "0")
-    start = "count = int(read('count')) + 1; pathlib.Path('count').write_text(str(count))"
     expect_unsaved(machine, *server(machine, start, "count"), cwd=home,
                    why=f"Not saved: The start has changed {home}/count after it had read it")
     command = server(machine, start, "count", mayDiffer=["count"])

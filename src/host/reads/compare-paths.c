@@ -142,10 +142,11 @@ char *read_path_find_difference(const json_t *entry, const json_t *exempt, int r
     if (!st.st_mode && json_object_get(entry, "optional"))
         return NULL;
     if (!text_equal(type, read_path_type(st.st_mode)))
-        return text_format(is_missing   ? "%s is new"
-                           : st.st_mode ? "%s has been replaced"
-                                        : "%s is gone",
-                           path);
+        return text_format("%s %s", path,
+                           !st.st_mode ? "is gone"
+                           : is_missing || text_equal(type, READ_TYPE_UNKNOWN)
+                               ? "is new"
+                               : "has been replaced");
     rights = former_rights ? read_path_rights(st.st_mode, st.st_uid, st.st_gid) : NULL;
     if (rights && !json_equal(rights, former_rights))
         return text_format("%s has another owner or other permissions", path);

@@ -83,7 +83,7 @@ static enum read_verdict judge_read_file(const json_t *entry, int root, bool is_
     char *path =
         is_complete ? text_copy_or_null(real) : json_read_name(json_object_get(entry, "path"));
     CLEANUP(close_fd) int handle = -1, fd = -1;
-    json_auto_t *stamp = NULL;
+    json_auto_t *stamp = NULL, *inode = NULL;
     struct stat st;
     int r;
 
@@ -94,6 +94,9 @@ static enum read_verdict judge_read_file(const json_t *entry, int root, bool is_
         handle = file_find_regular(root, real, &st);
     if (handle < 0)
         return judge_open_failure(handle);
+    inode = json_object_get(entry, "database") ? json_sprintf("%ju", (uintmax_t)st.st_ino) : NULL;
+    if (inode && !json_equal(inode, json_object_get(entry, "database")))
+        return READ_REPLACED;
     stamp = read_file_stamp(handle, real);
     if (json_equal(stamp, json_object_get(entry, "stamp")))
         return READ_SAME;

@@ -30,6 +30,7 @@ enum read_verdict {
     READ_ABSENT,  /* or it has no fingerprint, or the workload may not open it */
     READ_SAMPLED, /* its samples are the same, but it was written to */
     READ_CHANGED,
+    READ_REPLACED,   /* it is an open database, and has another inode */
     READ_UNREADABLE, /* its storage has failed */
 };
 

@@ -128,16 +128,38 @@ static void add_list_entry(const struct start_list *list, const struct lookup *l
     (void)json_array_append_new(is_file ? list->files : list->paths, entry);
 }
 
+/* A later start finds what this one has left. Returns NULL if the contents don't matter. */
+static json_t *describe_own_file(const struct start_list *list, struct lookup *lookup,
+                                 enum read_class class)
+{
+    const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
+    const bool is_missed = has_use(lookup, LOOKUP_MISSED);
+    const bool is_appended = has_use(lookup, LOOKUP_APPENDED) && !is_missed;
+    json_auto_t *contents =
+        lookups_renew(list->lookups, lookup, class != READ_EXEMPT && (is_read || !is_appended));
+    json_t *entry;
+
+    if (!S_ISREG(lookup->mode) || (class == READ_EXEMPT && !is_read))
+        return NULL;
+    /* Nothing shows what the program does when it finds the file, as with a mark of the first
+     * start. */
+    if (class == READ_COUNTS && is_missed && !is_read)
+        return json_build("{ss}", "type", READ_TYPE_UNKNOWN);
+    if (!is_appended || !is_read || lookup->bytes == 0 || lookup->modified < list->lookups->since)
+        return json_incref(contents);
+    /* A later start would append to it again, and read more. */
+    entry = read_file_unknown();
+    set_entry_flag(entry, "rewritten", true);
+    return entry;
+}
+
 static void add_lookup_to_list(const struct start_list *list, struct lookup *lookup)
 {
     const bool is_own = is_own_lookup(list->lookups, lookup);
     const enum read_class class = classify_lookup(list, lookup, is_own);
-    const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
     /* It was there before the start, unless the start has moved it there with its folder. */
     const bool was_read = lookup->contents && !is_below_own_folder(list->lookups, lookup) &&
                           !(has_use(lookup, LOOKUP_MISSED) && is_own);
-    const bool is_log =
-        has_use(lookup, LOOKUP_APPENDED) && !is_read && !has_use(lookup, LOOKUP_MISSED);
     json_t *entry = NULL;
 
     if (was_read) {
@@ -145,9 +167,7 @@ static void add_lookup_to_list(const struct start_list *list, struct lookup *loo
         entry = has_use(lookup, LOOKUP_MISSED) ? read_file_unknown() : json_copy(lookup->contents);
         set_entry_flag(entry, "rewritten", is_own);
     } else if (is_own) {
-        entry = lookups_renew(list->lookups, lookup, !is_log && class != READ_EXEMPT);
-        if (!S_ISREG(lookup->mode) || (class == READ_EXEMPT && !is_read))
-            json_decref(STEAL_PTR(entry));
+        entry = describe_own_file(list, lookup, class);
     }
     if (!entry)
         entry = describe_path(list, lookup, is_own);

@@ -2,7 +2,7 @@ preflight_sources = []
 subdir('preflight')
 capture_lib = static_library('capture',
   'capture.c', 'check-source.c', 'connections.c', 'container.c', 'created-files.c',
-  'descriptors.c', 'describe.c', 'device-memory.c', 'digests.c', 'dump.c',
+  'databases.c', 'descriptors.c', 'describe.c', 'device-memory.c', 'digests.c', 'dump.c',
   'environment.c', 'extra-state.c', 'failure.c', 'file-servers.c', 'files.c', 'gpu-worker.c', 'gpus.c', 'group.c',
   'labels.c', 'loaded-models.c', 'memory.c', 'model-age.c', 'model-choice.c', 'model-speed.c', 'models.c', 'reads.c', 'rehearse.c', 'run.c', 'services.c', 'socket-names.c', 'source.c', 'stage.c', 'start-record.c', preflight_sources,
   include_directories: source_dir,

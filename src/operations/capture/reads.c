@@ -268,6 +268,7 @@ void capture_reads_done(struct capture_reads *reads)
     json_decref(STEAL_PTR(reads->start));
     json_decref(STEAL_PTR(reads->paths));
     json_decref(STEAL_PTR(reads->patterns));
+    json_decref(STEAL_PTR(reads->databases));
     free(STEAL_PTR(reads->problem));
     close_fd(&reads->session);
 }

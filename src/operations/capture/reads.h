@@ -15,11 +15,12 @@ struct capture;
 struct capture_reads {
     json_t *files; /* entries by their real paths; NULL: there is no record */
     /* Only for the complete record of a start (start-record.h): */
-    json_t *start;    /* as the recorder has sent it */
-    json_t *paths;    /* its further entries, like `files` */
-    json_t *patterns; /* of the paths that may differ */
-    char *problem;    /* why there is no record, or NULL */
-    int session;      /* with the recorder, or -1 */
+    json_t *start;     /* as the recorder has sent it */
+    json_t *paths;     /* its further entries, like `files` */
+    json_t *patterns;  /* of the paths that may differ */
+    json_t *databases; /* from databases_find_open() */
+    char *problem;     /* why there is no record, or NULL */
+    int session;       /* with the recorder, or -1 */
 };
 
 enum read_history {

@@ -19,6 +19,7 @@
 #include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
 #include "host/workload/own-files.h"
+#include "operations/capture/databases.h"
 #include "operations/capture/steps.h"
 
 static bool entry_has(const json_t *entry, const char *member)
@@ -138,6 +139,8 @@ void capture_start_record_prepare(struct capture *capture, int root)
     apply_exemptions(capture, reads->paths, uses, is_engine);
     if (is_engine)
         entry_set(json_object_get(reads->paths, directory), "modules");
+    else
+        reads->databases = databases_find_open(uses, root);
 }
 
 static bool is_entry_exempt(const struct capture *capture, const json_t *entry, const char *real)
@@ -181,6 +184,9 @@ static json_t *choose_compared_entries(const struct capture *capture, json_t *en
         entry = json_copy(entry);
         if (entry_has(entry, "own") && entry_has(optional, real))
             entry_set(entry, "optional");
+        if (json_object_set(entry, "database", json_object_get(capture->reads.databases, real)) ==
+            0)
+            (void)json_object_del(entry, "optional");
         (void)json_object_set_new_nocheck(chosen, real, entry);
     }
     return chosen;
@@ -214,6 +220,34 @@ static int check_own_entries(const struct capture *capture, json_t *entries, str
     return 0;
 }
 
+static bool is_file_new_for_copy(const struct capture *capture, const char *real)
+{
+    const struct capture_container *container = capture->source.container;
+
+    if (!container)
+        return own_files_contain(capture->created.own.saved, real);
+    return container_role_of(&container->view, real) != MOUNT_VOLUME ||
+           mount_table_find_path(&container->view.mounts, real)->empty_dir;
+}
+
+static int check_open_databases(const struct capture *capture, struct error *error)
+{
+    json_t *databases = capture->reads.databases;
+
+    for (void *at = json_object_iter(databases); at; at = json_object_iter_next(databases, at)) {
+        const char *real = json_object_iter_key(at);
+
+        if (is_file_new_for_copy(capture, real) &&
+            !read_path_is_exempt(capture->reads.patterns, real))
+            return error_set(
+                error, "file-changed", 0,
+                "A restored program would get a copy of the open database %s, to which "
+                "SQLite would not write",
+                real);
+    }
+    return 0;
+}
+
 int capture_start_record_check(const struct capture *capture, struct error *error)
 {
     const struct capture_reads *reads = &capture->reads;
@@ -224,7 +258,9 @@ int capture_start_record_check(const struct capture *capture, struct error *erro
     if (!reads->start)
         return error_set(error, "reads-unknown", 0, "%s",
                          reads->problem ? reads->problem : "The start was not recorded");
-    r = check_own_entries(capture, reads->files, error);
+    r = check_open_databases(capture, error);
+    if (r == 0)
+        r = check_own_entries(capture, reads->files, error);
     return r < 0 ? r : check_own_entries(capture, reads->paths, error);
 }
 
