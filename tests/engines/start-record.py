@@ -54,6 +54,13 @@ CHANGES = {
                           "/events.log is new"),
     "a folder named cache": ("mkdir cache; echo a > cache/x", "read('cache/x')", "echo b > cache/x",
                              "/cache/x has changed"),
+    "a journal is read": ("touch events.log", "journal = open('events.log', 'a+'); journal.seek(0); journal.read()",
+                          "echo a >> events.log", "/events.log "),
+    "a journal is listed": ("mkdir db", "os.listdir('db'); journal = open('db/000003.log', 'w')",
+                            "echo a >> db/000003.log", "/db/000003.log has changed"),
+    "a file was only looked at": ("echo a > source", "os.stat('source')", "echo b > source", "/source has changed"),
+    "a token in a cache": ("mkdir .cache; echo a > .cache/token", "read('.cache/' + 'token')", "echo b > .cache/token",
+                           "/.cache/token has changed"),
     "a token": ("echo eyJa > token", "read('token')", "echo eyJb > token", "/token has changed"),
     "an interpreter": ("cp /bin/true a; cp /bin/true b; ln -s a tool; echo \"#!$PWD/tool\" > script; chmod +x script",
                        "os.system('./script')", "ln -sfn b tool", "/tool leads to b now"),
@@ -65,7 +72,8 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.long(but=["a key is deleted", "a listed folder grows", "an interpreter", "a byte of a large file"])
+@pytest.mark.long(but=["a key is deleted", "a listed folder grows", "an interpreter", "a byte of a large file",
+                       "a journal is listed", "a file was only looked at"])
 def test_the_line_names_the_difference(machine, home, change):
     before, start, after, why = CHANGES[change]
     shell(home, before)
@@ -105,7 +113,7 @@ for pattern in 'settings', '[c]urrent/*', 'data/*/*', '.cache/hub/*/*': list(map
 os.makedirs('new/.cache/x'); os.makedirs('logs', exist_ok=True)
 pathlib.Path('new/.cache/x', 'y').write_text('a'); pathlib.Path('app.pid').write_text('1')
 pathlib.Path('temporary').write_text('a'); os.remove('temporary')
-logs = open('logs/output', 'w'), open('app.log', 'a+'); open('requests', 'a').close()
+logs = open('logs/output', 'w'), open('logs/app.log', 'a+'), open('app.log', 'a'); open('requests', 'a').close()
 """, "''", mayDiffer=["current/beat", "*.tmp"])
     more = {"cwd": home, "variables": {"KERNEL_CACHE": str(home / "data/kernels")}}
     expect_saved(machine, *command, **more)

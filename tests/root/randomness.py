@@ -103,7 +103,7 @@ def test_own_seeds_survive(case):
 
 def test_ranks_still_agree(case):
     draws = draw_in_all(case, start(case, "ranks"), [
-        "all copies may draw the same numbers from random generators of Python's random that are copies of each other "
+        "all copies may draw the same numbers from random generators of Python's random (equal in several processes) "
         "[randomness-shared]"])
     for one in draws:
         equal([one["rank 1"], one["behind"]], [one["rank 0"], one["ahead"]])

@@ -421,7 +421,7 @@ json_t *generator_search_describe(struct generator_search *search, struct report
         if (state->origin == SEEDED_BY_PROGRAM)
             (void)json_array_append_once(search->usual, json_string("Python's random (own seed)"));
         if (state->origin == COPIED_FROM_ANOTHER)
-            add_shared(search, "Python's random that are copies of each other");
+            add_shared(search, "Python's random (equal in several processes)");
     }
     report_shared(search->shared, reporter);
     json_array_foreach(search->list, index, process)

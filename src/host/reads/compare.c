@@ -67,8 +67,10 @@ json_t *read_file_stamp(int fd, const char *real)
     return json_string(hex);
 }
 
-static enum read_verdict judge_open_failure(int result)
+static enum read_verdict judge_open_failure(int result, bool is_complete)
 {
+    if (result == -EACCES && is_complete)
+        return READ_UNREADABLE;
     return result == -ENOENT || result == -ENOTDIR || result == -EINVAL || result == -ELOOP ||
                    result == -EACCES
                ? READ_ABSENT
@@ -93,7 +95,7 @@ static enum read_verdict judge_read_file(const json_t *entry, int root, bool is_
     if (handle == -ENOENT && !text_equal(path, real))
         handle = file_find_regular(root, real, &st);
     if (handle < 0)
-        return judge_open_failure(handle);
+        return judge_open_failure(handle, is_complete);
     inode = json_object_get(entry, "database") ? json_sprintf("%ju", (uintmax_t)st.st_ino) : NULL;
     if (inode && !json_equal(inode, json_object_get(entry, "database")))
         return READ_REPLACED;
@@ -101,8 +103,10 @@ static enum read_verdict judge_read_file(const json_t *entry, int root, bool is_
     if (json_equal(stamp, json_object_get(entry, "stamp")))
         return READ_SAME;
     fd = file_reopen(handle);
+    if (fd == -EACCES && json_object_get(entry, "unopened"))
+        return READ_SAME;
     if (fd < 0)
-        return judge_open_failure(fd);
+        return judge_open_failure(fd, is_complete);
     fingerprint_read_ahead(entry, fd);
     r = fingerprint_matches(entry, fd);
     if (r <= 0)

@@ -31,7 +31,7 @@ enum read_verdict {
     READ_SAMPLED, /* its samples are the same, but it was written to */
     READ_CHANGED,
     READ_REPLACED,   /* it is an open database, and has another inode */
-    READ_UNREADABLE, /* its storage has failed */
+    READ_UNREADABLE, /* its storage has failed, or a complete record may not open it */
 };
 
 /* Reads READ_FILES_NAME, which is untrusted. Errors: "snapshot-read", "snapshot-manifest". */

@@ -274,17 +274,18 @@ json_t *lookups_renew(struct lookups *lookups, struct lookup *lookup, bool hashe
 }
 
 /* The file may be written while it is hashed, so its times are read again afterwards. */
-static void take_unchanged_contents(struct lookups *lookups, struct lookup *lookup)
+json_t *lookups_hash_unchanged(struct lookups *lookups, struct lookup *lookup)
 {
     const struct lookup before = *lookup;
+    json_auto_t *contents = lookups_renew(lookups, lookup, true);
 
-    lookup->contents = lookups_renew(lookups, lookup, true);
     examine_path_again(lookups, lookup);
     if (S_ISREG(lookup->mode) && lookup->modified == before.modified &&
         lookup->bytes == before.bytes && lookup->born == before.born)
-        return;
-    json_decref(lookup->contents);
-    lookup->contents = read_file_unknown();
+        return json_incref(contents);
+    /* So that the next call does not take the new times for those that the start has seen. */
+    lookup->modified = before.modified - 1;
+    return read_file_unknown();
 }
 
 /* A task that finds what it has missed before has waited for another program to create it. */
@@ -310,14 +311,14 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
     else if (text_ends_with(lookup->path, ".py"))
         lookups->has_new_modules = true;
     else
-        take_unchanged_contents(lookups, lookup);
+        lookup->contents = lookups_hash_unchanged(lookups, lookup);
 }
 
 void lookups_hash_modules(struct lookups *lookups)
 {
     for (size_t i = 0; lookups->has_new_modules && i < lookups->count; i++)
         if (lookups->all[i]->uses & LOOKUP_READ && !lookups->all[i]->contents)
-            take_unchanged_contents(lookups, lookups->all[i]);
+            lookups->all[i]->contents = lookups_hash_unchanged(lookups, lookups->all[i]);
     lookups->has_new_modules = false;
 }
 
@@ -364,7 +365,7 @@ void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lo
     if (!(lookup->uses & LOOKUP_OWN))
         lookup->uses |= LOOKUP_OWN | use;
     if (lookup->uses & LOOKUP_READ && !lookup->contents)
-        take_unchanged_contents(lookups, lookup);
+        lookup->contents = lookups_hash_unchanged(lookups, lookup);
     if (!is_path_of_kernel(lookups, lookup->path))
         examine_path_again(lookups, lookup);
 }
@@ -382,9 +383,10 @@ void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t 
     }
     if (is_new)
         lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
-    /* Many programs open their log for reading, too, without need. */
+    /* Many programs open their log for reading, too, without need. Elsewhere it may be a journal.
+     */
     if ((flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC) &&
-        !(flags & O_APPEND && read_names_is_log(lookup->path)))
+        !(flags & O_APPEND && read_names_is_in_log_folder(lookup->path)))
         note_read(lookups, lookup);
     if ((flags & O_ACCMODE) != O_RDONLY && !is_new)
         lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
@@ -409,6 +411,8 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
         report_unreadable_path(lookups, lookup, r);
     lookup->names = json_array();
     lookups->names += list.count;
-    for (size_t i = 0; i < list.count; i++)
+    for (size_t i = 0; i < list.count; i++) {
+        lookup->has_modules |= text_ends_with(list.names[i], ".py");
         (void)json_array_append_new(lookup->names, json_string_nocheck(list.names[i]));
+    }
 }

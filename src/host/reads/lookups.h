@@ -33,7 +33,8 @@ struct lookup {
     unsigned uses;      /* enum lookup_use */
     uint64_t missed_by; /* the only task that has missed it, or 0 */
     bool is_watched;
-    mode_t mode; /* 0: it does not exist */
+    bool has_modules; /* it is a listed folder with Python modules */
+    mode_t mode;      /* 0: it does not exist */
     uid_t owner;
     gid_t group;
     uint64_t bytes;
@@ -84,3 +85,6 @@ void lookups_hash_modules(struct lookups *lookups);
 
 /* Looks at a path again, and returns a new object with the fingerprint of what it is now. */
 json_t *lookups_renew(struct lookups *lookups, struct lookup *lookup, bool hashes);
+
+/* The same, but no file matches the fingerprint if this one has changed since it was looked at. */
+json_t *lookups_hash_unchanged(struct lookups *lookups, struct lookup *lookup);

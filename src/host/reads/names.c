@@ -312,6 +312,11 @@ bool read_names_is_log(const char *path)
     return pattern_matches_any(path, log_files);
 }
 
+bool read_names_is_in_log_folder(const char *path)
+{
+    return strstr(path, "/log/") || strstr(path, "/logs/");
+}
+
 bool read_names_is_model(const char *path)
 {
     return pattern_matches_any(path, model_files);
@@ -335,7 +340,8 @@ enum read_class read_names_classify(const struct read_names *names, const char *
         return READ_EXEMPT;
     if (strstr(path, "/models--"))
         return READ_DOWNLOAD;
-    if (matches_with_slash(path, package_files) || (is_file && json_object_get(names->named, path)))
+    if (text_ends_with(path, "/token") || matches_with_slash(path, package_files) ||
+        (is_file && json_object_get(names->named, path)))
         return READ_COUNTS;
     if (matches_with_slash(path, cache_files) ||
         (names && find_nearest_folder(names->caches, path, &rest)))

@@ -51,6 +51,7 @@ void read_names_keep_folder(struct read_names *names, const char *folder);
 json_t *read_names_list_caches(const struct read_names *names);
 
 bool read_names_is_log(const char *path);
+bool read_names_is_in_log_folder(const char *path);
 bool read_names_is_model(const char *path);
 bool read_names_is_bytecode(const char *path); /* Python's, for which its source stands */
 bool read_names_is_in_known_cache(const char *path);

@@ -143,7 +143,8 @@ static void end_start_record(struct recorder *recorder)
     for (size_t i = 0; i < json_array_size(files); i++) {
         json_t *entry = json_array_get(files, i);
 
-        if (!json_object_get(entry, "exempt") && !json_object_get(entry, "own"))
+        if (!json_object_get(entry, "exempt") && !json_object_get(entry, "own") &&
+            !json_object_get(entry, "unopened"))
             (void)json_array_append(kept, entry);
     }
     read_record_inherit(&recorder->record, kept);

@@ -14,6 +14,7 @@
 struct start_list {
     struct lookups *lookups;
     const struct read_names *names;
+    const char *directory; /* the working directory */
     json_t *files, *paths;
     json_t *own_names; /* for each folder, those in it that the start has written */
 };
@@ -44,13 +45,27 @@ static bool is_own_lookup(const struct lookups *lookups, const struct lookup *lo
     return has_use(lookup, LOOKUP_OWN) || is_below_own_folder(lookups, lookup);
 }
 
+/* Whether the start has looked for it, by its name or by listing its folder, as a database does for
+ * its journals. Python lists the folders of its modules without regard to other files, and a logger
+ * lists that of its logs. */
+static bool is_looked_for(const struct start_list *list, const struct lookup *lookup)
+{
+    CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
+    const struct lookup *folder = lookups_find(list->lookups, parent);
+
+    if (has_use(lookup, LOOKUP_MISSED))
+        return true;
+    return has_use(lookup, LOOKUP_OWN) && folder && folder->names && !folder->has_modules &&
+           !text_equal(parent, list->directory) && !read_names_is_in_log_folder(lookup->path);
+}
+
 static enum read_class classify_lookup(const struct start_list *list, const struct lookup *lookup,
                                        bool is_own)
 {
     const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
 
     /* A log that the start reads or looks for may be its journal. */
-    if (read_names_is_log(lookup->path) && !is_read && !has_use(lookup, LOOKUP_MISSED))
+    if (read_names_is_log(lookup->path) && !is_read && !is_looked_for(list, lookup))
         return READ_EXEMPT;
     if (is_own && text_ends_with(lookup->path, ".lock"))
         return READ_EXEMPT;
@@ -124,7 +139,8 @@ static void add_list_entry(const struct start_list *list, const struct lookup *l
                    class == READ_EXEMPT || (class == READ_DOWNLOAD && !is_file && !lookup->target));
     set_entry_flag(entry, "own", is_own);
     set_entry_flag(entry, "unread",
-                   is_own && !has_use(lookup, LOOKUP_MISSED | LOOKUP_READ | LOOKUP_READ_BACK));
+                   is_own && !has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK) &&
+                       !is_looked_for(list, lookup));
     (void)json_array_append_new(is_file ? list->files : list->paths, entry);
 }
 
@@ -135,8 +151,8 @@ static json_t *describe_own_file(const struct start_list *list, struct lookup *l
     const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
     const bool is_missed = has_use(lookup, LOOKUP_MISSED);
     const bool is_appended = has_use(lookup, LOOKUP_APPENDED) && !is_missed;
-    json_auto_t *contents =
-        lookups_renew(list->lookups, lookup, class != READ_EXEMPT && (is_read || !is_appended));
+    const bool is_log = is_appended && !is_read && !is_looked_for(list, lookup);
+    json_auto_t *contents = lookups_renew(list->lookups, lookup, class != READ_EXEMPT && !is_log);
     json_t *entry;
 
     if (!S_ISREG(lookup->mode) || (class == READ_EXEMPT && !is_read))
@@ -168,6 +184,11 @@ static void add_lookup_to_list(const struct start_list *list, struct lookup *loo
         set_entry_flag(entry, "rewritten", is_own);
     } else if (is_own) {
         entry = describe_own_file(list, lookup, class);
+    } else if (class == READ_COUNTS && S_ISREG(lookup->mode) &&
+               !has_use(lookup, LOOKUP_MISSED | LOOKUP_DENIED)) {
+        /* Its size or time has mattered, as for make. Other machines have other times. */
+        entry = lookups_hash_unchanged(list->lookups, lookup);
+        set_entry_flag(entry, "unopened", true);
     }
     if (!entry)
         entry = describe_path(list, lookup, is_own);
@@ -193,7 +214,7 @@ json_t *start_record_describe(struct start_record *record, struct read_names *na
 {
     json_auto_t *files = json_array(), *paths = json_array(), *own_names = json_object();
     struct lookups *lookups = &record->lookups;
-    const struct start_list list = {lookups, names, files, paths, own_names};
+    const struct start_list list = {lookups, names, record->directory, files, paths, own_names};
 
     start_record_update(record);
     if (!lookups->problem.code) {

@@ -34,6 +34,7 @@ void start_record_update(struct start_record *record);
  *     exempt    it does not count
  *     own       the start has created, changed or removed it
  *     rewritten it is own, and its fingerprint is of the contents that the start has read before
- *     unread    it is own, and the start has neither read it nor looked for it in vain
+ *     unopened  the start has only looked at it
+ *     unread    it is own, and the start has neither read it nor looked for it
  */
 json_t *start_record_describe(struct start_record *record, struct read_names *names);

@@ -173,7 +173,8 @@ enum read_history capture_reads_find(const struct capture_reads *reads, int root
     CLEANUP(free_ptr) char *real = reads->files && fd >= 0 ? model_real_path(root, fd) : NULL;
     const json_t *entry = json_object_get(reads->files, real);
 
-    if (!entry || (json_object_get(entry, "unread") && !json_object_get(entry, "open")))
+    if (!entry || ((json_object_get(entry, "unread") || json_object_get(entry, "unopened")) &&
+                   !json_object_get(entry, "open")))
         return HISTORY_UNKNOWN;
     if (!fingerprint_exists(entry))
         return HISTORY_USED;
@@ -189,6 +190,7 @@ json_t *capture_reads_list_large(const struct capture_reads *reads, const char *
     json_object_foreach(reads->files, real, entry)
     {
         if (json_integer_value(json_object_get(entry, "bytes")) >= LARGE_BYTES &&
+            !json_object_get(entry, "unopened") && !json_object_get(entry, "unread") &&
             (!folder[1] || path_is_within(real, folder)))
             (void)json_array_append_new(paths, json_string(real));
     }

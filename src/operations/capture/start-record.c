@@ -111,7 +111,8 @@ static void apply_exemptions(const struct capture *capture, json_t *entries, con
         const bool is_own = entry_has(entry, "own");
 
         apply_file_use(entry, real, file_uses_find(uses, real));
-        if ((is_own && is_engine) || read_path_is_exempt(patterns, real) ||
+        if ((is_engine && (is_own || text_ends_with(real, "/token"))) ||
+            read_path_is_exempt(patterns, real) ||
             (entry_has(entry, "real") && read_path_is_exempt(patterns, path)))
             entry_set(entry, "exempt");
         /* A running program has to do without these, too, when they are cleaned up. */
@@ -120,8 +121,8 @@ static void apply_exemptions(const struct capture *capture, json_t *entries, con
     }
 }
 
-/* A built-in engine keeps no state in the files that it writes. It lists its working directory only
- * because Python looks for modules there. */
+/* A built-in engine keeps no state in the files that it writes, and needs a token only for its
+ * download. It lists its working directory only because Python looks for modules there. */
 void capture_start_record_prepare(struct capture *capture, int root)
 {
     struct capture_reads *reads = &capture->reads;

@@ -40,7 +40,9 @@ static void note_read_verdict(const json_t *entry, enum read_verdict verdict, bo
         return;
     if (verdict == READ_CHANGED || (verdict == READ_SAMPLED && is_complete))
         similar_notes_add(changed, "%s has changed since the workload %s it", path,
-                          json_object_get(entry, "own") ? "wrote" : "read");
+                          json_object_get(entry, "own")        ? "wrote"
+                          : json_object_get(entry, "unopened") ? "looked at"
+                                                               : "read");
     else if (verdict == READ_REPLACED)
         similar_notes_add(changed, "The open database %s has been replaced", path);
     else if (verdict == READ_UNREADABLE)

@@ -194,6 +194,12 @@ static void finish_logs(const struct restore *restore, struct error *failure)
         logs_remove(restore->logs_path);
 }
 
+/* The flag and the label meet this after each edit, and the logs say nothing about it. */
+static bool is_routine_refusal(const struct restore *restore, const struct error *failure)
+{
+    return restore->options->replaces_start && error_is(failure, "file-changed");
+}
+
 int restore_perform(struct restore *restore, struct error *error)
 {
     const bool rehearses = !restore->ops->release;
@@ -216,7 +222,8 @@ int restore_perform(struct restore *restore, struct error *error)
         report_hooks_stage(restore, HOOKS_PASSED);
     group_leave(STEAL_PTR(restore->group), &failure);
     /* The files of a rehearsal end with it. Its capture has a copy of the log (`criu_log`). */
-    finish_logs(restore, r < 0 && !rehearses ? &failure : NULL);
+    finish_logs(restore,
+                r < 0 && !rehearses && !is_routine_refusal(restore, &failure) ? &failure : NULL);
     error_move(r < 0 ? error : NULL, &failure);
     return r;
 }
