@@ -54,7 +54,7 @@ def test_a_copy_shares_the_clock_of_libuuid_with_its_machine(machine, home):
     def restored_sequence():
         start = Start(machine, *command, **more)
         sequence = uuid.UUID(start.text()).clock_seq
-        contains(start.line(), "restored ")
+        contains(start.line(), "restored auto-")
         check("Notes" not in start.line(), f"expected no note, seen: {start.line()}")
         equal(start.stop(), 0)
         contains(read(clock), f"clock: {sequence:04x} ")

@@ -119,7 +119,7 @@ def test_three_failed_restores_give_a_new_version(machine):
     for _ in range(2):
         expect_unsaved(machine, vllm(), why="Not restored or saved: ", variables=fault)
     expect_saved(machine, vllm(), why="[operation-lost]", variables=fault)
-    contains(serve_once(machine, vllm())[0], "restored ", "@2 in ")
+    contains(serve_once(machine, vllm())[0], "restored auto-", "@2 in ")
 
 
 @pytest.mark.parametrize("roots", ["aa", "ab"], ids=["one machine", "two machines"])

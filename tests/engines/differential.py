@@ -97,7 +97,9 @@ class History:
         return line, answers, databases_of(root) != databases
 
     def compare_starts(self, paths, is_unchanged, may_save=True):
-        """Returns whether the server has changed its database, as SQLite does when it closes a write-ahead log."""
+        """Returns whether the server has created its settings, or has changed its database, as SQLite does when it
+        closes a write-ahead log. Both are changes for the next start."""
+        names = files_of(self.plain).keys()
         store = self.store.parents[1] / ("writable" if may_save else "read-only") / self.store.name / "snapshots"
         _, expected, has_written = self.serve(self.plain, [], paths)
         line, seen, _ = self.serve(self.flagged, [program("src/programs/snapshotctl/snapshotctl"), "--store", store,
@@ -108,7 +110,7 @@ class History:
         if not line.startswith("restored "):
             check(not is_unchanged, "expected a restore")
             check(", and saved " in line or not may_save, "expected a save")
-        return has_written
+        return has_written or files_of(self.plain).keys() != names
 
     def change(self):
         if self.chance.random() < 0.08:

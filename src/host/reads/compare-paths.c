@@ -152,6 +152,7 @@ char *read_path_find_difference(const json_t *entry, const json_t *exempt, int r
         return text_format("%s has another owner or other permissions", path);
     if (is_link)
         return compare_link_target(entry, path, handle);
-    return json_object_get(entry, "names") ? compare_folder_names(entry, exempt, path, handle)
-                                           : NULL;
+    if (!json_object_get(entry, "names") || read_file_has_stamp(entry, handle, path, &st))
+        return NULL;
+    return compare_folder_names(entry, exempt, path, handle);
 }

@@ -67,6 +67,18 @@ json_t *read_file_stamp(int fd, const char *real)
     return json_string(hex);
 }
 
+bool read_file_has_stamp(const json_t *entry, int fd, const char *real, const struct stat *st)
+{
+    const char *former = json_string_value(json_object_get(entry, "stamp"));
+    char hex[DIGEST_HEX_LENGTH + 1];
+    struct digest stamp;
+
+    if (!former || !file_stamp(fd, real, st, &stamp))
+        return false;
+    digest_to_hex(&stamp, hex);
+    return text_equal(hex, former);
+}
+
 static enum read_verdict judge_open_failure(int result, bool is_complete)
 {
     if (result == -EACCES && is_complete)
@@ -85,7 +97,7 @@ static enum read_verdict judge_read_file(const json_t *entry, int root, bool is_
     char *path =
         is_complete ? text_copy_or_null(real) : json_read_name(json_object_get(entry, "path"));
     CLEANUP(close_fd) int handle = -1, fd = -1;
-    json_auto_t *stamp = NULL, *inode = NULL;
+    json_auto_t *inode = NULL;
     struct stat st;
     int r;
 
@@ -99,8 +111,7 @@ static enum read_verdict judge_read_file(const json_t *entry, int root, bool is_
     inode = json_object_get(entry, "database") ? json_sprintf("%ju", (uintmax_t)st.st_ino) : NULL;
     if (inode && !json_equal(inode, json_object_get(entry, "database")))
         return READ_REPLACED;
-    stamp = read_file_stamp(handle, real);
-    if (json_equal(stamp, json_object_get(entry, "stamp")))
+    if (read_file_has_stamp(entry, handle, real, &st))
         return READ_SAME;
     fd = file_reopen(handle);
     if (fd == -EACCES && json_object_get(entry, "unopened"))

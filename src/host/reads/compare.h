@@ -7,6 +7,7 @@
 #pragma once
 
 #include <jansson.h>
+#include <sys/stat.h>
 
 #include "base/proc/open-as.h"
 
@@ -50,3 +51,6 @@ json_t *read_file_unknown(void);
 
 /* Returns the member "stamp" for an open file, or NULL if its times don't show changes. */
 json_t *read_file_stamp(int fd, const char *real);
+
+/* Whether an entry has the stamp of an open file, of which `st` is the status. */
+bool read_file_has_stamp(const json_t *entry, int fd, const char *real, const struct stat *st);

@@ -65,6 +65,7 @@ void lookups_done(struct lookups *lookups)
         free(lookup->opened);
         free(lookup->target);
         json_decref(lookup->names);
+        json_decref(lookup->stamp);
         json_decref(lookup->contents);
         free(lookup);
     }
@@ -401,6 +402,14 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
     if (!lookup->is_watched || lookup->names)
         return;
     folder = file_open_in_root(lookups->root, lookup->path, O_RDONLY | O_DIRECTORY, 0);
+    /* A file server or a mounted bucket may show old times for a folder. */
+    if (folder >= 0 &&
+        read_marks_report_writes(mount_table_find_path(lookups->choice.mounts, lookup->path))) {
+        lookup->stamp = read_file_stamp(folder, lookup->path);
+        examine_path_again(lookups, lookup);
+        if (has_changed_since_call(lookups, lookup))
+            json_decref(STEAL_PTR(lookup->stamp));
+    }
     r = folder < 0 ? folder
                    : name_list_read_up_to(folder, READ_NAMES_MAXIMUM - lookups->names, &list);
     if (r == -EFBIG)

@@ -41,7 +41,8 @@ struct lookup {
     int64_t modified, changed, born; /* nanoseconds since 1970; `born` may be 0 */
     char *target;                    /* of a link */
     json_t *names;                   /* of a folder that was listed */
-    json_t *contents;                /* the fingerprint, with LOOKUP_READ; NULL: not yet taken */
+    json_t *stamp;    /* of that folder then, if it shows each change of its names; or NULL */
+    json_t *contents; /* the fingerprint, with LOOKUP_READ; NULL: not yet taken */
 };
 
 struct lookups {

@@ -87,6 +87,7 @@ static void add_listed_names(const struct start_list *list, const struct lookup 
             (void)json_array_append_new(names, json_build_name(name));
     }
     (void)json_object_set_new(entry, "names", names);
+    (void)json_object_set(entry, "stamp", folder->stamp);
     if (own)
         (void)json_object_set(entry, "written", own);
 }

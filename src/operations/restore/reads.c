@@ -79,7 +79,7 @@ static int compare_listed_reads(void *context, const struct progress *progress, 
     struct read_findings *findings = job->reads->findings;
     struct similar_notes changed = {0}, sampled = {0};
     CLEANUP(free_ptr) unsigned char *verdicts = allocate(READ_FILES_MAXIMUM + READ_PATHS_MAXIMUM);
-    json_auto_t *document = NULL;
+    static json_t *document; /* it ends with this helper, because freeing it takes long */
     int r = read_files_load(job->reads->fd, &document, error);
     const json_t *files = json_object_get(document, "files");
     const bool is_complete = json_object_get(document, "paths") != NULL;
