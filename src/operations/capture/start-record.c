@@ -91,7 +91,7 @@ static void apply_file_use(json_t *entry, const char *real, unsigned use)
         return;
     entry_set(entry, "open");
     if (use & (FILE_USE_CODE | FILE_USE_MAPPED_FOR_WRITING) ||
-        kept_file_limit(real, NULL, true) == 0 ||
+        (use & FILE_USE_MAPPED && kept_file_limit(real, NULL, true) == 0) ||
         (use & FILE_USE_WRITTEN && entry_has(entry, "unread")))
         entry_set(entry, "exempt");
     else if (entry_has(entry, "own") && !entry_has(entry, "rewritten"))
