@@ -136,7 +136,7 @@ print(client.makefile().read().partition("\\n\\n")[2])""").stdout)
 
 @pytest.fixture(name="snapshot", scope="module")
 def saved_engine(setup):
-    with Labelled(setup, annotations={"nvidia.com/snapshot-may-differ": "/data/weights"}) as pod:
+    with Labelled(setup, annotations={"nvidia.com/snapshot-may-differ": "/data/weights, /data/faults"}) as pod:
         operation = pod.order(SOURCE)
         pod.await_start()
         equal(operation.result().get("code"), None)

@@ -27,7 +27,7 @@ def install(machine, gpus, *lines):
         (module / f"gpus/{minor}").mkdir(parents=True)
         (module / f"gpus/{minor}/information").write_text(f"Model: Fake H200\nGPU UUID: {uuid}\n")
     (module / "version").write_text("NVRM version: NVIDIA UNIX x86_64 Kernel Module  580.65.06\n")
-    config = machine.folder / "driver.log"  # the engine reads it, and logs are not compared
+    config = machine.folder / "driver.pid"  # the engine reads it, and such files are not compared
     cards = [f"gpu {uuid} 1000 {minor} Fake H200" for minor, uuid in enumerate(gpus)]
     config.write_text("".join(f"{line}\n" for line in [*cards, *lines]))
     machine.environment["FAKE_CUDA_CONFIG"] = str(config)
@@ -52,7 +52,7 @@ def save_with_memory(machine, gpus, used, *options):
 
 def test_a_gpu_without_room_for_the_cache_costs_no_restore(machine):
     (gpu,) = uuids("a")
-    free_cache = ["sed", "-i", "s/ 900$/ 300/", str(machine.folder / "driver.log")]
+    free_cache = ["sed", "-i", "s/ 900$/ 300/", str(machine.folder / "driver.pid")]
     pause = {"name": "own", "prepare": [{"exec": {"command": free_cache}}], "wake": [{"exec": {"command": ["true"]}}]}
     profile = machine.folder / "profile.json"
     profile.write_text(json.dumps({"extends": "vllm", "pause": [pause]}))
