@@ -26,7 +26,7 @@ static void add_file(int folder, const char *name)
     if (fd < 0)
         return;
     ssize_t size = read(fd, text, sizeof text);
-    fprintf(found, "%s: %.*s; ", name, size > 0 ? (int)size : 0, text);
+    (void)fprintf(found, "%s: %.*s; ", name, size > 0 ? (int)size : 0, text);
     close(fd);
 }
 
@@ -64,9 +64,9 @@ static void *load_site(void *unused)
     add_file(etc, "../override.conf");
     add_file(etc, "theme/colours");
     if (faccessat(etc, "debug", R_OK, 0) == 0)
-        fprintf(found, "debug; ");
+        (void)fprintf(found, "debug; ");
     if (fstatat(site, "closed", &status, 0) == 0)
-        fprintf(found, "closed; ");
+        (void)fprintf(found, "closed; ");
     add_pages(site, "pages");
     close(etc);
     close(site);
@@ -110,7 +110,7 @@ int main(int argc, char **argv)
         setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) < 0 ||
         bind(listener, (struct sockaddr *)&address, sizeof address) < 0 || listen(listener, 8) < 0)
         err(1, "port %s", port);
-    fprintf(stderr, "listening\n");
+    (void)fprintf(stderr, "listening\n");
     for (;;) {
         int client = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
         if (client < 0)
