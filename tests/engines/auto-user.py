@@ -183,6 +183,20 @@ def test_a_manifest_gets_no_link_to_a_file_of_root_and_hides_none(machine, comma
     serve_as_nobody(machine, command, "started cold ", f"Can't restore {link['path']}")
 
 
+def test_the_directory_of_stasis_may_be_closed_to_the_user(machine):
+    mount = 'mkdir -p /run/stasis; mount -t tmpfs -o mode=700 run /run/stasis; exec "$@"'
+    closed, ready = ["unshare", "--mount", "sh", "-ec", mount, "sh"], machine.folder / "open/ready"
+    ready.parent.mkdir()
+    ready.parent.chmod(0o777)
+    machine.folder.chmod(0o755)
+    command = ["/bin/sh", "-c", f": > {ready}; exec sleep 600"]
+    (machine.folder / "file.yaml").write_text(f"ready: [file: {{path: {ready}}}]")
+    for way in ", and saved auto-", "restored auto-":
+        start = Start(machine, command, "--user", "nobody", "--profile", machine.folder / "file.yaml", before=closed)
+        contains(start.line(), way)
+        start.stop()
+
+
 def test_a_store_that_everybody_may_write_to_is_not_used(machine):
     store = machine.folder / "shared"
     expect_saved(machine, vllm(), "--store", store)

@@ -19,11 +19,13 @@
 #include "base/basic/text.h"
 #include "data/copy/helper.h"
 #include "host/criu/images/images.h"
+#include "host/workload/supervisor.h"
 #include "operations/restore/container/authority.h"
 
 struct file_trial {
     int root;
     const char *directory;          /* as in struct authority */
+    bool has_supervisor;            /* the target is a user of the machine */
     const struct credentials *user; /* with ids of our user namespace */
     const struct criu_file *files;
     size_t count;
@@ -73,6 +75,13 @@ static bool is_owned(const struct file_trial *trial, const struct criu_file *fil
     return fd >= 0 && fstat(fd, &st) == 0 && st.st_uid == trial->user->users[0];
 }
 
+/* The supervisor covers the machine's directory, which may be closed to the user, with its own. */
+static bool is_file_of_supervisor(const struct file_trial *trial, const char *name)
+{
+    return trial->has_supervisor && text_starts_with(name, SUPERVISOR_DIRECTORY "/") &&
+           !strstr(name, "..");
+}
+
 static int try_files_as_user(void *context)
 {
     const struct file_trial *trial = context;
@@ -86,7 +95,8 @@ static int try_files_as_user(void *context)
     for (size_t i = 0; r == 0 && i < trial->count; i++) {
         const struct criu_file *file = &trial->files[i];
 
-        if (!trial->owned[i] && !text_equal(file->name, trial->directory) &&
+        if (!trial->owned[i] && !is_file_of_supervisor(trial, file->name) &&
+            !text_equal(file->name, trial->directory) &&
             !(file->socket ? may_use_socket(trial->root, file->name)
                            : may_open(trial->root, file))) {
             *trial->refused = i;
@@ -99,8 +109,10 @@ static int try_files_as_user(void *context)
 int authority_check_paths(const struct authority *authority, const struct credentials *user,
                           int images, struct error *error)
 {
-    struct file_trial trial = {
-        .root = authority->root, .directory = authority->directory, .user = user};
+    struct file_trial trial = {.root = authority->root,
+                               .directory = authority->directory,
+                               .has_supervisor = authority->process < 0,
+                               .user = user};
     CLEANUP(free_ptr) bool *owned = NULL;
     struct criu_file *files = NULL;
     int r;
