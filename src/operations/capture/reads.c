@@ -52,13 +52,11 @@ static int ask_source_recorder(struct capture *capture, json_t **ret_record)
 /* Takes `problem`. With the flag or the label, capture_start_record_check() refuses the start. */
 static void note_missing_record(struct capture *capture, char *problem)
 {
-    const struct capture_request *request = capture->request;
-
     capture->reads.problem = problem;
-    if (!capture->before_hooks && are_reads_binding(capture) && !request->needs_own_files &&
-        !request->reads)
+    if (!capture->before_hooks && are_reads_binding(capture) &&
+        !capture_start_record_is_required(capture))
         reporter_notef(
-            request->reporter,
+            capture->request->reporter,
             "%s, so a restore compares only its model and its open files [reads-unknown]", problem);
 }
 
@@ -95,10 +93,8 @@ static json_t *index_by_real_path(const json_t *list)
 
 /* A file is recorded when it is closed. One that is still open is compared as that, and a restore
  * may have to bring it back first. */
-static void mark_files_in_use(struct capture *capture)
+static void mark_files_in_use(struct capture *capture, json_t *uses)
 {
-    json_auto_t *uses = file_uses_read(&capture->source.tree);
-
     for (void *at = json_object_iter(uses); at; at = json_object_iter_next(uses, at)) {
         const char *real = json_object_iter_key(at);
         json_t *entry = json_object_get(capture->reads.files, real);
@@ -136,7 +132,7 @@ int capture_reads_take(struct capture *capture, const struct file_opener *opener
                        struct error *error)
 {
     CLEANUP(read_check_done) struct read_check check = {0};
-    json_auto_t *record = receive_source_record(capture), *only_files = NULL;
+    json_auto_t *record = receive_source_record(capture), *only_files = NULL, *uses = NULL;
     json_t *list = json_object_get(record, "files");
     int r;
 
@@ -159,12 +155,13 @@ int capture_reads_take(struct capture *capture, const struct file_opener *opener
                                       json_boolean(check.verdicts[i] == READ_CHANGED));
     }
     capture->reads.files = index_by_real_path(list);
+    uses = file_uses_read(&capture->source.tree);
     if (json_object_get(record, "paths")) {
         capture->reads.start = json_incref(record);
         capture->reads.paths = index_by_real_path(json_object_get(record, "paths"));
-        capture_start_record_prepare(capture, opener->root);
+        capture_start_record_prepare(capture, opener->root, uses);
     }
-    mark_files_in_use(capture);
+    mark_files_in_use(capture, uses);
     return 0;
 }
 

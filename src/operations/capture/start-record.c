@@ -123,11 +123,11 @@ static void apply_exemptions(const struct capture *capture, json_t *entries, con
 
 /* A built-in engine keeps no state in the files that it writes, and needs a token only for its
  * download. It lists its working directory only because Python looks for modules there. */
-void capture_start_record_prepare(struct capture *capture, int root)
+void capture_start_record_prepare(struct capture *capture, int root, json_t *uses)
 {
     struct capture_reads *reads = &capture->reads;
     CLEANUP(free_ptr) char *directory = json_read_name(json_object_get(reads->start, "directory"));
-    json_auto_t *uses = file_uses_read(&capture->source.tree), *profile = NULL;
+    json_auto_t *profile = NULL;
     struct hook_target target;
     bool is_engine;
 
@@ -179,15 +179,18 @@ static json_t *choose_compared_entries(const struct capture *capture, json_t *en
     collect_optional_folders(capture, capture->reads.paths, optional);
     json_object_foreach(entries, real, entry)
     {
+        json_t *inode = json_object_get(capture->reads.databases, real);
+
         if (is_entry_exempt(capture, entry, real) ||
             !(fingerprint_exists(entry) || entry_has(entry, "type")))
             continue;
         entry = json_copy(entry);
         if (entry_has(entry, "own") && entry_has(optional, real))
             entry_set(entry, "optional");
-        if (json_object_set(entry, "database", json_object_get(capture->reads.databases, real)) ==
-            0)
+        if (inode) {
+            (void)json_object_set(entry, "database", inode);
             (void)json_object_del(entry, "optional");
+        }
         (void)json_object_set_new_nocheck(chosen, real, entry);
     }
     return chosen;
@@ -249,12 +252,17 @@ static int check_open_databases(const struct capture *capture, struct error *err
     return 0;
 }
 
+bool capture_start_record_is_required(const struct capture *capture)
+{
+    return capture->request->needs_own_files || capture->request->reads;
+}
+
 int capture_start_record_check(const struct capture *capture, struct error *error)
 {
     const struct capture_reads *reads = &capture->reads;
     int r;
 
-    if (!capture->request->needs_own_files && !capture->request->reads)
+    if (!capture_start_record_is_required(capture))
         return 0;
     if (!reads->start)
         return error_set(error, "reads-unknown", 0, "%s",

@@ -8,9 +8,12 @@
 
 struct capture;
 
-/* Applies what the profile, the pod and the open files say to `capture->reads`. `root`: the open
- * "/" of the workload. */
-void capture_start_record_prepare(struct capture *capture, int root);
+/* Applies what the profile, the pod and the open files say to `capture->reads`. `root` is the open
+ * "/" of the workload, and `uses` is from file_uses_read(). */
+void capture_start_record_prepare(struct capture *capture, int root, json_t *uses);
+
+/* Whether the flag or the label has asked for the checkpoint. */
+bool capture_start_record_is_required(const struct capture *capture);
 
 /* With the flag or the label, it refuses a start that no copy could stand for. Errors:
  * "reads-unknown", "file-changed". */
