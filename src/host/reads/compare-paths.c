@@ -48,7 +48,7 @@ struct listed_folder {
     int fd;
 };
 
-/* `is_there`: otherwise it can't be told from a package. */
+/* A package is recognised by its __init__.py, so only if it `is_there`. */
 static bool is_python_module(const struct listed_folder *folder, const char *name, bool is_there)
 {
     static const char *const modules[] = {"*.py",        "*.pyc",      "*.so", "*.pth",
