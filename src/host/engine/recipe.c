@@ -177,6 +177,17 @@ static void recipe_adapt(json_t *recipe, const struct route_style *style)
         action_adapt(json_object_get(json_array_get(canaries, i), "request"), style);
 }
 
+/* Many servers send a client on to their login page or their manual. */
+static void let_redirects_pass(const json_t *actions)
+{
+    for (size_t i = 0; i < json_array_size(actions); i++) {
+        json_t *action = json_array_get(actions, i);
+
+        if (json_object_get(action, "http") && !json_object_get(action, "statuses"))
+            json_object_set_new(action, "statuses", json_build("[ss]", "2xx", "3xx"));
+    }
+}
+
 /* Some routes answer with success and do nothing, unless the engine has a flag. */
 static json_t *usable_methods(const json_t *methods, const json_t *commands, bool is_fresh)
 {
@@ -242,6 +253,7 @@ json_t *profile_recipe(const json_t *profile, const struct hook_target *target, 
                         string_resolve(target, arguments, json_object_get(profile, "model")));
     for (size_t i = 0; i < sizeof copied / sizeof *copied; i++)
         json_object_set_new(recipe, copied[i], json_deep_copy(json_object_get(profile, copied[i])));
+    let_redirects_pass(json_object_get(recipe, "ready"));
     json_object_set_new(recipe, "canary", canaries_of(profile));
     json_array_append(commands, arguments);
     if (methods)

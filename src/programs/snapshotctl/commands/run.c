@@ -12,6 +12,7 @@
 #include "host/workload/start.h"
 #include "programs/snapshotctl/attach.h"
 #include "programs/snapshotctl/auto/machine-shm.h"
+#include "programs/snapshotctl/auto/ready-url.h"
 #include "programs/snapshotctl/auto/run.h"
 #include "programs/snapshotctl/engine-choice.h"
 #include "programs/snapshotctl/invocation.h"
@@ -38,13 +39,15 @@ static bool variable_is_set(const struct invocation *invocation, const char *nam
 struct run_engine {
     json_t *command; /* in UTF-8 */
     struct engine_choice choice;
-    json_t *own;     /* the profile of the user, or NULL */
+    json_t *of_url;  /* what --ready says, or NULL */
+    json_t *own;     /* the profile of the user, with that; or NULL */
     json_t *profile; /* NULL: none applies */
 };
 
 static void run_engine_done(struct run_engine *engine)
 {
     json_decref(engine->command);
+    json_decref(engine->of_url);
     json_decref(engine->own);
     json_decref(engine->profile);
 }
@@ -56,6 +59,24 @@ static void let_profile_await_start(json_t *own)
         json_build("{sb si}", "repeat", 1, "timeoutSeconds", AUTO_READY_SECONDS);
 
     (void)json_object_update_missing(json_array_get(json_object_get(own, "ready"), 0), defaults);
+}
+
+static int read_ready_option(const struct invocation *invocation, json_t **ret_profile,
+                             struct error *error)
+{
+    const char *url = option_text(invocation, "ready");
+
+    if (url && !option_flag(invocation, "auto"))
+        return error_set(error, "usage", 0, "--ready needs --auto");
+    return url ? ready_url_parse(url, ret_profile, error) : 0;
+}
+
+static int add_ready_url(struct run_engine *engine, const json_t *lines, struct error *error)
+{
+    json_auto_t *own = engine->own, *found = STEAL_PTR(engine->profile);
+
+    engine->choice.profile = engine->own = ready_url_combine(engine->of_url, own, found);
+    return profile_find(&engine->choice, lines, &engine->profile, error);
 }
 
 static int find_engine_of_command(const struct invocation *invocation, struct run_engine *engine,
@@ -73,7 +94,9 @@ static int find_engine_of_command(const struct invocation *invocation, struct ru
         (void)json_array_append_new(engine->command, json_string(argument));
     }
     lines = json_build("[O]", engine->command);
-    return r < 0 ? r : profile_find(&engine->choice, lines, &engine->profile, error);
+    if (r == 0)
+        r = profile_find(&engine->choice, lines, &engine->profile, error);
+    return r == 0 && engine->of_url ? add_ready_url(engine, lines, error) : r;
 }
 
 /* Appends NAME=VALUE to `added` for each variable of the engine's profile that is not set. */
@@ -171,11 +194,10 @@ static int run_automatically(const struct invocation *invocation,
     if (workload->mode == WORKLOAD_HOST_PIDS || workload->stdio != STDIO_LOG)
         return error_set(error, "usage", 0, "--auto can't be combined with --host-pids or --stdio");
     if (!obstacle->code && json_array_size(json_object_get(engine->profile, "ready")) == 0)
-        (void)error_set(
-            obstacle, "source-no-probe", 0,
-            engine->profile
-                ? "The profile has no member `ready`"
-                : "The command is no known engine, and no --profile says when it is ready");
+        (void)error_set(obstacle, "source-no-probe", 0,
+                        engine->profile ? "The profile has no member `ready`. Add --ready URL"
+                                        : "The command is no known engine. Add --ready URL, or "
+                                          "--engine NAME for a script that starts one");
     return auto_run(&request, obstacle, error);
 }
 
@@ -219,8 +241,11 @@ int command_run(const struct invocation *invocation, struct error *error)
     CLEANUP(run_engine_done) struct run_engine engine = {0};
     CLEANUP(error_done) struct error obstacle = ERROR_INIT;
     const bool is_automatic = option_flag(invocation, "auto");
-    int r = find_engine_of_command(invocation, &engine, is_automatic ? &obstacle : error);
+    int r = read_ready_option(invocation, &engine.of_url, error);
 
+    if (r < 0)
+        return r;
+    r = find_engine_of_command(invocation, &engine, is_automatic ? &obstacle : error);
     if (r < 0 && !is_automatic)
         return r;
     add_engine_variables(invocation, engine.profile, added);

@@ -12,8 +12,17 @@ static const struct option_definition run_options[] = {
              "and why. If Stasis fails or is not root, the program starts as usual. It writes to "
              "the standard output and error of this command, and is killed with it. With --detach, "
              "this command returns when the program serves. Programs other than the known "
-             "inference engines need --profile. See docs/reference/flag.md.",
+             "inference engines need --ready. See docs/reference/flag.md.",
      .example = "snapshotctl run --auto -- vllm serve Qwen/Qwen3-0.6B"},
+    {.name = "ready",
+     .value = "URL",
+     .type = VALUE_TEXT,
+     .help = "With --auto: the program is ready when this URL answers",
+     .more = "The URL names the port of the program's clients, and a route that succeeds or "
+             "redirects once the program has loaded. Without a route, any status below 500 counts. "
+             "The host is localhost, wherever the program listens. The hooks of a known engine or "
+             "of --profile still apply, at this port.",
+     .example = "snapshotctl run --auto --ready http://localhost:8000/health -- python3 serve.py"},
     {.name = "name",
      .letter = 'n',
      .value = "NAME",
@@ -74,8 +83,8 @@ static const struct option_definition run_options[] = {
      .type = VALUE_TEXT,
      .completion = COMPLETE_FILE,
      .help = "Take these variables from a profile of your own, in YAML or JSON",
-     .more = "With --auto, the profile also says when the program is ready. Otherwise pass the "
-             "same file to `snapshotctl checkpoint`.",
+     .more = "With --auto, the profile also says how to warm the program up, and how to test a "
+             "restored one. Otherwise pass the same file to `snapshotctl checkpoint`.",
      .example = "snapshotctl run --profile hooks.yaml -- python3 serve.py"},
     {.name = "gpu-memory",
      .value = "METHOD",
@@ -123,6 +132,8 @@ static const struct option_definition run_options[] = {
 static const struct example run_examples[] = {
     {"snapshotctl run --auto -- vllm serve Qwen/Qwen3-0.6B",
      "Start an LLM server. The first start is saved, and later ones are restored."},
+    {"snapshotctl run --auto --ready http://localhost:7860 -- python3 app.py",
+     "The same for any other server, which is saved when this URL answers."},
     {"snapshotctl run --name llama --detach -- python3 serve.py --port 8000",
      "Start a server in the background, to save it later with `snapshotctl checkpoint llama`."},
     {"snapshotctl run -- ./train", "Run a program, wait for it, and exit with its exit status."},
