@@ -18,6 +18,7 @@ suites += {
   'engines/auto-connections': {},
   'engines/auto-files': {'long': true},
   'engines/auto-gpus': {},
+  'engines/auto-notify': {'long': true},
   'engines/auto-ready': {'long': true},
   'engines/auto-user': {},
   'engines/differential': {'long': true, 'slow': true},

@@ -15,6 +15,7 @@
 #include "base/basic/json-build.h"
 #include "base/proc/thread-id.h"
 #include "host/engine/client-port.h"
+#include "programs/snapshotctl/auto/notify.h"
 
 enum { MESSAGE_MAXIMUM = 64 << 10, TEXT_MAXIMUM = 4000 };
 
@@ -149,6 +150,7 @@ static void set_attempt_stage(struct attempt *attempt, enum attempt_stage stage)
     if (stage != ATTEMPT_AWAKE)
         return;
     port_gate_open(attempt->gate);
+    notify_ready();
     attempt->awake_usec = clock_now_usec();
     attempt->foreground->interrupted = -1;
 }

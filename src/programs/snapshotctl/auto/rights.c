@@ -53,7 +53,7 @@ static char *find_missing_capabilities(void)
 }
 
 /* The kernel drops the packets of a TCP connection silently, but refuses a datagram. */
-static bool is_loopback_forbidden(void)
+bool rights_forbid_loopback(void)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t length = sizeof address;
@@ -77,7 +77,7 @@ int rights_check_restrictions(bool has_port, struct error *error)
                          missing);
     if (access("/proc/sys", F_OK) < 0)
         return error_set(error, "not-root", EPERM, "Snapshots need /proc/sys");
-    if (has_port && is_loopback_forbidden())
+    if (has_port && rights_forbid_loopback())
         return error_set(error, "source-no-probe", EPERM, "Can't ask the program at 127.0.0.1: %s",
                          strerror(EPERM));
     return 0;

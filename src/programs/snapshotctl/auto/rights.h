@@ -14,3 +14,6 @@ int rights_check_restrictions(bool has_port, struct error *error);
 /* If options of this process's unit can be the cause of `reason`, puts their names into it and
  * returns true. */
 bool rights_name_unit_options(struct error *reason);
+
+/* Whether this process may not send to 127.0.0.1, as with IPAddressDeny=. */
+bool rights_forbid_loopback(void);

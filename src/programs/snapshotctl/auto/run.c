@@ -13,6 +13,7 @@
 #include "host/engine/client-port.h"
 #include "host/reads/recorder.h"
 #include "host/workload/stop.h"
+#include "programs/snapshotctl/auto/notify.h"
 #include "programs/snapshotctl/auto/outcome.h"
 #include "programs/snapshotctl/auto/rights.h"
 #include "programs/snapshotctl/auto/watch.h"
@@ -70,6 +71,7 @@ static void print_outcome(struct auto_start *start)
     CLEANUP(free_ptr) char *line = format_outcome(start);
 
     relay_print(&start->foreground.errors, line);
+    notify_status(line);
 }
 
 /* Without this, the line would not help a user whose command differs each time. */
@@ -133,6 +135,7 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
         return false;
     }
     port_gate_open(&start->gate);
+    notify_ready();
     outcome->seconds = clock_seconds_since(start->begun_usec);
     foreground_follow(&start->foreground, name, (pid_t)attempt_number(&attempt, "supervisor"));
     outcome->version = attempt_number(&attempt, "version");
@@ -303,8 +306,10 @@ static int start_cold_and_save(struct auto_start *start, bool saves, struct erro
         port_gate_open(&start->gate);
     if (r == 0 && saves && try_save(start, &attempt))
         r = replace_lost_source(start, error);
-    if (r == 0)
+    if (r == 0) {
         print_outcome(start);
+        notify_when_ready(&start->foreground, &start->work, &start->outcome.not_saved);
+    }
     attempt_await_exit(&attempt);
     return r;
 }
@@ -426,6 +431,8 @@ static int run_as_plain_program(struct auto_start *start, struct error *reason, 
     outcome->seconds = clock_seconds_since(start->begun_usec);
     line = format_outcome(start);
     (void)fprintf(stderr, "%s\n", line);
+    notify_status(line);
+    notify_for_plain_program(start->request);
     /* Without what only a checkpoint needs. */
     request.environment = option_texts(invocation, "env", &count);
     request.preload_gpu_library = false;
@@ -449,6 +456,8 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
     struct error failure = ERROR_INIT;
     int r;
 
+    if (attached)
+        notify_begin();
     if (obstacle->code)
         (void)error_set(&start.outcome.not_restored, obstacle->code, 0, "%s", obstacle->message);
     r = rights_check_root(&failure);

@@ -99,18 +99,10 @@ static void report_source_stage(void *context, enum hooks_stage stage, pid_t pid
         attempt_send_stage(save->child, stage == HOOKS_AWAKE ? ATTEMPT_AWAKE : ATTEMPT_PREPARED);
 }
 
-static struct hooks_options hooks_of_work(const struct auto_work *work)
-{
-    return (struct hooks_options){.engine = work->request->engine,
-                                  .arguments = work->request->command,
-                                  .environment = work->request->environment,
-                                  .is_fresh = true};
-}
-
 /* `*ret_recipe` stays NULL as long as a script may still start the engine with another port. */
 static int look_for_engine(const struct auto_work *work, json_t **ret_recipe, struct error *error)
 {
-    const struct hooks_options options = hooks_of_work(work);
+    const struct hooks_options options = auto_work_hooks(work);
     json_auto_t *profile = NULL, *recipe = NULL, *arguments = NULL;
     struct hook_target target;
     uint16_t port = 0;
@@ -150,7 +142,7 @@ static int await_engine(const struct auto_work *work, json_t **ret_recipe, struc
 void auto_await_ready(struct attempt_child *child)
 {
     const struct auto_work *work = child->context;
-    const struct hooks_options options = hooks_of_work(work);
+    const struct hooks_options options = auto_work_hooks(work);
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     CLEANUP(phases_done) struct phases phases = {0};
     struct source_hooks *hooks = source_hooks_new(&options, work->root, -1, &phases);
@@ -182,7 +174,7 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
         .compression = is_local ? COMPRESSION_NONE : COMPRESSION_AUTO,
         /* A new machine would lack a model that this start has downloaded. */
         .models_before_usec = is_local ? 0 : work->started_usec,
-        .hooks = hooks_of_work(work),
+        .hooks = auto_work_hooks(work),
         .reporter = &save->child->reporter};
     int r = await_engine(work, &recipe, error);
 

@@ -43,3 +43,11 @@ int auto_work_find_newest(const struct auto_work *work, struct store *store, uin
     error_move(error, &failure);
     return r;
 }
+
+struct hooks_options auto_work_hooks(const struct auto_work *work)
+{
+    return (struct hooks_options){.engine = work->request->engine,
+                                  .arguments = work->request->command,
+                                  .environment = work->request->environment,
+                                  .is_fresh = true};
+}

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "data/store/store.h"
+#include "operations/hooks/options.h"
 #include "programs/snapshotctl/auto/attempt.h"
 #include "programs/snapshotctl/auto/history.h"
 
@@ -39,3 +40,6 @@ int auto_work_open_store(const struct auto_work *work, struct store **ret_store,
 /* `*ret_version` is 0 if the store has none. */
 int auto_work_find_newest(const struct auto_work *work, struct store *store, uint64_t *ret_version,
                           struct error *error);
+
+/* For the workload of a cold start. */
+struct hooks_options auto_work_hooks(const struct auto_work *work);
