@@ -155,11 +155,25 @@ def test_a_second_start_on_the_port_does_not_hurt_the_first(machine):
     first.text()
     second.process.send_signal(signal.SIGCONT)
     equal(second.process.wait(), 1, "the status of an engine whose port is taken")
-    contains(second.line(), "[address-taken]")
+    contains(second.line(), f"{PORT} [address-taken]. Stop the program that has it")
     for _ in range(3):
         equal(Start(machine, vllm()).process.wait(), 1)
     equal(first.stop(), 0)
     expect_restored(machine, vllm())
+
+
+def test_a_taken_name_is_refused(machine):
+    """Whether or not the second command has a snapshot"""
+    other = vllm(port=PORT + 1)
+    expect_saved(machine, vllm())
+    machine.must("run", "--detach", "--name", "llm", "--", "sleep", "600")
+    for command in vllm(), other, ["echo", "no engine"]:
+        second = Start(machine, command, "--name", "llm")
+        equal(second.process.wait(machine.timeout), 125, read(second.errors))
+        contains(read(second.errors), "A workload named llm is already running", "code: workload-exists")
+        equal(read(second.output), "")
+    machine.must("stop", "llm")
+    expect_restored(machine, vllm(), "--name", "llm")
 
 
 def test_a_start_that_may_have_had_clients_is_not_saved(machine):
@@ -322,7 +336,7 @@ def test_a_source_that_its_save_has_hurt_is_started_again(machine, arguments, co
     healthy = expect_saved(machine, vllm())
     (machine.folder / "faults").write_text("exit /checkpoint/prepare\n")
     line, text = serve_once(machine, vllm(*arguments))
-    contains(line, f"The program was started again [{code}]")
+    contains(line, f"[{code}]. The program was started again")
     equal(text, healthy)
 
 
@@ -373,7 +387,7 @@ def test_a_seccomp_filter_is_named(machine, options):
 
 
 def test_a_container_without_privileges_is_named(machine):
-    expect_unsaved(machine, vllm(), why="privileged [not-root]", before=["setpriv", "--bounding-set=-sys_admin"])
+    expect_unsaved(machine, vllm(), why="[not-root]. Use sudo, or a privileged container", before=["setpriv", "--bounding-set=-sys_admin"])
 
 
 def test_a_program_without_a_port_says_by_a_file_that_it_is_ready(machine):
@@ -406,7 +420,7 @@ def test_without_root_it_is_the_plain_program(machine):
     with subprocess.Popen([*nobody, server, "serve", "tiny", "--port", str(PORT)], stdout=subprocess.DEVNULL,
                           stderr=subprocess.PIPE, text=True) as process:
         machine.callers.append(process)
-        contains(process.stderr.readline(), "started cold with a delay of ", "[not-root]")
+        contains(process.stderr.readline(), "started cold after ", "[not-root]")
         equal(wait_until(lambda: request("/health"), "an answer")[0], 200)
         process.terminate()
     done = run(*nobody, "--env", "A=b", "--cwd", "/usr", "sh", "-c", "echo $A $PWD; exit 3", check=False)

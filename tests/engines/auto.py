@@ -24,7 +24,7 @@ def snapshots(machine, *options):
 def test_the_first_start_is_saved_and_the_next_one_restored(machine):
     source = Start(machine, vllm("--test-gpu"))
     text = source.text()
-    contains(source.line(), "started cold in ", ", and saved auto-vllm-", "Not restored: There is no snapshot")
+    contains(source.line(), "started cold in ", ", and saved auto-vllm-", "Not restored: It had no snapshot yet")
     equal(source.stop(), 0)
     contains(read(source.output), "serving", "POST /checkpoint/prepare")
 
@@ -105,7 +105,8 @@ def test_failed_saves_back_off(machine):
     fault = {"STASIS_FAULT": "capture-frozen"}
     for _ in range(2):
         expect_unsaved(machine, vllm(), why="[injected]", variables=fault)
-    contains(expect_unsaved(machine, vllm(), why="[auto-backoff]"), "(injected)")
+    contains(expect_unsaved(machine, vllm(), why="[auto-backoff]"), "[injected]. No save until ",
+             f"remove {machine.folder}/store/.auto ")
     history, = machine.folder.glob("store/.auto/*.json")
     history.write_text(json.dumps({**json.loads(history.read_text()), "retry": 1}))
     expect_saved(machine, vllm())
@@ -117,7 +118,7 @@ def test_three_failed_restores_give_a_new_version(machine):
     expect_saved(machine, vllm())
     fault = {"STASIS_FAULT": "restore-restored:kill"}
     for _ in range(2):
-        expect_unsaved(machine, vllm(), why="Not restored or saved: ", variables=fault)
+        expect_unsaved(machine, vllm(), why="Not restored: ", variables=fault)
     expect_saved(machine, vllm(), why="[operation-lost]", variables=fault)
     contains(serve_once(machine, vllm())[0], "restored auto-", "@2 in ")
 
@@ -155,7 +156,7 @@ def test_a_new_machine_starts_from_the_store(machine, server):
         expect_saved(machine, *on_machine("third"), why="[snapshot-damaged]")
         equal(expect_restored(machine, *on_machine("fourth")), text)
         equal([version for _, version in snapshots(machine, "--store", store.url)], ["2"])
-    expect_unsaved(machine, *on_machine("first"), why="Not restored or saved: ",
+    expect_unsaved(machine, *on_machine("first"), why="Not restored: ",
                    variables={"STASIS_STORE_TIMEOUT": "1"})
 
 

@@ -1,16 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
 """`snapshotctl run --auto` as its caller sees it: a command that serves until SIGTERM."""
+import functools
 import http.client
 import itertools
 import json
 import re
 import subprocess
 
-from harness import check, contains, equal, program, read, safetensors, wait_until
+from harness import check, contains, equal, program, read, run, safetensors, wait_until
 
 PORT = 31050
 QUESTION = {"prompt": "The capital of France is", "max_tokens": 2, "temperature": 0}
+LINE_LENGTH = 200
 numbers = itertools.count()
+
+
+@functools.cache
+def options_of_run():
+    return set(re.findall(r"^  (?:-\w, |    )?(--[a-z-]+)",
+                          run(program("src/programs/snapshotctl/snapshotctl"), "run", "--help").stdout, re.MULTILINE))
+
+
+def check_line(line):
+    """A line is short, and is for a person at one machine. Paths, ids, codes, numbers and variables count as one
+    letter."""
+    rest = re.sub(r"[^ ]*/[^ ]+|auto-[^ ]+@\d+|[0-9.]+ m?s\b|\d+|(?:\[|explain )[a-z-]+|\b[A-Z]+_[A-Z_]+", "X", line)
+    check(len(rest) <= LINE_LENGTH, f"expected at most {LINE_LENGTH} characters, seen {len(rest)}: {rest}")
+    equal(set(re.findall(r"--[a-z][a-z-]*", rest)) - options_of_run(), set(), f"options that `run` lacks in: {line}")
+    equal(re.findall(r"\bpods?\b|annotation|kubectl|\bchart\b", rest), [], f"words for clusters in: {line}")
 
 
 def vllm(*arguments, model="tiny", port=PORT):
@@ -69,8 +86,12 @@ class Start:
         return wait_until(holds, what, self.machine.timeout)
 
     def line(self):
-        """Waits for the line of snapshotctl."""
-        return self.wait_for(lambda: re.search(r"snapshotctl: (.*)\n", read(self.errors)), "its line")[1]
+        """Waits for the line that says how the program was started."""
+        line = self.wait_for(lambda: re.search(r"snapshotctl: ((?:started|restored) .*)\n", read(self.errors)),
+                             "its line")[1]
+        if "--verbose" not in self.process.args:
+            check_line(line)
+        return line
 
     def text(self, port=PORT):
         """The first answer that a client gets has to be a completion."""

@@ -97,7 +97,7 @@ def test_addresses_of_the_old_machine_are_replaced(product):
     equal(ask("10.3.0.7")["own"], [True] * 3)
 
     enter_machine("11.0.0.1", NEW6)  # a public address, in a network that leads nowhere
-    contains(product.refused(REFUSED, "address-missing"), f"lacks the address {OLD4} (")
+    contains(product.refused(REFUSED, "address-missing"), f"lacks the address {OLD4}. ")
 
     pid, _ = product.copy("isolated", "--network", "own")
     with open(f"/proc/{pid}/ns/net") as network:

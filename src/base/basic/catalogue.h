@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Whether another attempt can succeed: the optional last column of a row. Without it an error is
+/* Whether another attempt can succeed: an optional column of a row. Without it an error is
  * final for its operation. */
 enum retry {
     RETRY_AT_ONCE = 1 << 0,         /* a capture met a state that lasts for milliseconds */
@@ -24,6 +24,9 @@ struct catalogue_entry {
     const char *why;   /* why it happens and why it matters */
     const char *cure;  /* what to do */
     unsigned retry;    /* enum retry */
+    /* Optional: what to do if this code keeps `run --auto` from a snapshot, in a few words for its
+     * line. "": nothing has to be done, so the line also leaves out a note with this code. */
+    const char *hint;
 };
 
 /* Whether the row of a code has this flag. False for NULL and for unknown codes. */

@@ -82,7 +82,7 @@ static int refuse_connection(const struct capture_source *source, pid_t owner,
                          "connect at its first request",
                          name, unix_name);
     return error_set(error, "auto-connected", 0,
-                     "%s has a connection to %s, which a restored program would have lost. If it "
+                     "%s has a connection to %s. A restored program would have lost it. If it "
                      "reconnects by itself, %s",
                      name, remote,
                      source->container ? "give the pod the annotation " ANNOTATION_RECONNECTS

@@ -12,7 +12,8 @@ static int wake_copy(struct hook_sequence *sequence, const json_t *actions, stru
     int r = hook_sequence_run(sequence, actions, 0, &failure);
 
     if (r < 0 && !hook_error_is_interruption(&failure))
-        return error_set(error, "wake-failed", 0, "The copy did not wake up: %s", failure.message);
+        return error_set(error, "wake-failed", 0, "The restored program did not wake up: %s",
+                         failure.message);
     if (r < 0)
         error_move(error, &failure);
     return r;
@@ -28,11 +29,11 @@ static int ask_copy(struct hook_sequence *sequence, const struct hooks_record *r
 
     if (r == 0) {
         r = canary_compare(canary, record->expected, answer, error);
-        return r < 0 ? error_wrap(error, r, "The copy is not like its source") : 0;
+        return r < 0 ? error_wrap(error, r, "The restored program is not like the saved one") : 0;
     }
     if (!hook_error_is_interruption(&failure))
-        return error_set(error, "canary-silent", 0, "The copy did not answer the canary: %s",
-                         failure.message);
+        return error_set(error, "canary-silent", 0,
+                         "The restored program failed its test request: %s", failure.message);
     error_move(error, &failure);
     return r;
 }

@@ -175,7 +175,7 @@ static int explain_canary_failure(const struct source_hooks *hooks, const json_t
         return 0;
     }
     if (error_is(failure, "hook-failed") || error_is(failure, "hook-timeout"))
-        return error_set(error, "canary-failed", 0, "The source did not answer the canary: %s",
+        return error_set(error, "canary-failed", 0, "The workload failed its test request: %s",
                          failure->message);
     error_move(error, failure);
     return result;

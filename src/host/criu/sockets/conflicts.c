@@ -13,11 +13,12 @@ static const struct {
     const char *text, *cure;
 } kinds[CONFLICT_KINDS] = {
     [CONFLICT_SOCKET_FILE] = {"Another process has the socket", NULL},
-    [CONFLICT_TCP_PORT] = {"Another socket has the TCP port",
-                           "--port OLD=NEW moves one, --network shared those of ranks"},
+    [CONFLICT_TCP_PORT] =
+        {"Another socket has the TCP port",
+         "Move one with --port OLD=NEW, and those of ranks with --network shared"},
     [CONFLICT_UDP_PORT] = {"Another socket has the UDP port", NULL},
     [CONFLICT_ABSTRACT] = {"Another process has the abstract unix socket", NULL},
-    [CONFLICT_ADDRESS] = {"This network lacks the address", "--address OLD=NEW replaces it"},
+    [CONFLICT_ADDRESS] = {"This network lacks the address", "Replace it with --address OLD=NEW"},
     [CONFLICT_PEER] = {"No process receives datagrams at the unix socket", NULL},
 };
 
@@ -50,10 +51,10 @@ static void describe_conflicts(const struct network_conflicts *conflicts, struct
             continue;
         (void)buffer_printf(message, "%s%s ", message->length ? ". " : "", kinds[kind].text);
         append_conflict_names(message, conflicts->names[kind]);
-        if (kinds[kind].cure)
-            (void)buffer_printf(message, " (%s)", kinds[kind].cure);
         if (kind == CONFLICT_ADDRESS && conflicts->addresses)
             (void)buffer_printf(message, ". It has %.500s", conflicts->addresses);
+        if (kinds[kind].cure)
+            (void)buffer_printf(message, ". %s", kinds[kind].cure);
     }
 }
 

@@ -199,8 +199,7 @@ int cuda_driver_require_device_map(const struct cuda_driver *driver, struct erro
 {
     if (driver->version >= device_map_version)
         return 0;
-    return report_old_driver(driver, "way to restore onto other GPUs (--device-map)",
-                             "580 and newer", error);
+    return report_old_driver(driver, "way to restore onto other GPUs", "580 and newer", error);
 }
 
 int cuda_driver_require_custom_storage(const struct cuda_driver *driver, struct error *error)

@@ -120,10 +120,10 @@ void history_write(const char *state, const struct auto_identity *identity,
         (void)file_write_ordered(directory, name, text, strlen(text));
 }
 
-static char *describe_differences(const char *file, const json_t *names)
+static char *describe_differences(const json_t *names)
 {
     const size_t count = json_array_size(names);
-    char *text = text_format("%.*s differs in ", (int)(strlen(file) - strlen(".json")), file);
+    char *text = text_copy("");
 
     for (size_t i = 0; i < count && i <= DIFFERENCES_SHOWN; i++) {
         CLEANUP(free_ptr) char *before = text;
@@ -173,7 +173,7 @@ struct history_siblings history_read_siblings(const char *state,
             continue;
         fewest = json_array_size(names);
         free(siblings.differences);
-        siblings.differences = describe_differences(file, names);
+        siblings.differences = describe_differences(names);
     }
     return siblings;
 }
@@ -241,9 +241,9 @@ void history_note_end(struct history *history, const struct history_run *run,
     history->ends = auto_count_early_end(history->ends, failed, end->date - run->begun);
     if (!failed || history->ends < AUTO_FAULTS)
         return;
-    message = text_format("%u restored programs in a row have ended by themselves, the last one "
-                          "after %d s with status %d",
-                          history->ends, (int)(end->date - run->begun), end->status);
+    message =
+        text_format("%u restored programs in a row have ended, the last after %d s with status %d",
+                    history->ends, (int)(end->date - run->begun), end->status);
     history->faults = AUTO_FAULTS;
     history->failures = auto_failures_of_ends(history->ends);
     history->retry = end->date + auto_backoff_seconds(history->failures);
@@ -286,16 +286,11 @@ int history_check_save(const struct history *history, const struct history_sibli
     const bool waits =
         now < history->retry && history->retry - now <= auto_backoff_seconds(history->failures);
 
-    if (waits && history_has_retired(history, history->version))
-        return error_set(error, "auto-backoff", 0, "The next attempt is after %s", date);
     if (waits)
-        return error_set(error, "auto-backoff", 0,
-                         "The next attempt is after %s, because the last ones have failed: %s (%s)",
-                         date, history->reason.message, history->reason.code);
+        return error_set(error, "auto-backoff", 0, "No save until %s", date);
     if (!history->known && siblings->lone >= AUTO_LONE_TEMPLATES)
-        return error_set(error, "auto-templates-differ", 0,
-                         "This command has had %u snapshots that no start could use. It is saved "
-                         "when it starts in the same way again",
-                         siblings->lone);
+        return error_set(error, "auto-templates-differ", 0, "Each start differs%s%s",
+                         siblings->differences ? " in " : "",
+                         siblings->differences ? siblings->differences : "");
     return 0;
 }

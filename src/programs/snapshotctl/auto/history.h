@@ -53,7 +53,7 @@ void history_write(const char *state, const struct auto_identity *identity,
 
 /* What the histories of other ids with the same program show. */
 struct history_siblings {
-    char *differences; /* to the most similar one with a snapshot, as a sentence; or NULL */
+    char *differences; /* to the most similar one with a snapshot: "A and B"; or NULL */
     unsigned lone;     /* those with the same arguments that were saved, but never restored */
 };
 
@@ -79,6 +79,7 @@ bool history_has_retired(const struct history *history, uint64_t version);
 bool history_note_failed_restore(struct history *history, uint64_t version,
                                  const struct error *failure, int64_t now);
 
-/* Checks that a save is worth a try. "auto-backoff", "auto-templates-differ" */
+/* Checks that a save is worth a try. "auto-backoff", whose cause is `reason`;
+ * "auto-templates-differ" */
 int history_check_save(const struct history *history, const struct history_siblings *siblings,
                        int64_t now, struct error *error);

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/snapshotctl/auto/outcome.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/basic/catalogue.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
-#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "programs/snapshotctl/output.h"
 
-enum { OUTCOME_MAXIMUM = 512 << 10 };
+enum { OUTCOME_MAXIMUM = 512 << 10, REASON_BYTES = 120, PATH_BYTES = 20 };
 
 /* Messages may have several lines, and texts of the workload. */
 static void append_flat(struct buffer *line, const char *text)
@@ -23,40 +25,121 @@ static void append_flat(struct buffer *line, const char *text)
     (void)buffer_printf(line, "%s", safe);
 }
 
-static void append_reason(struct buffer *line, const char *label, const struct error *reason)
+/* Returns the length of the first words of `text` that fit into `room`, at least one. A path counts
+ * as a short word, so that it stays whole: a later start with --verbose may no longer name it. */
+static size_t measure_beginning(const char *text, size_t room)
 {
-    CLEANUP(free_ptr) char *code = text_format(" [%s]", reason->code);
+    size_t length = strcspn(text, " ");
+
+    for (const char *word = text;; word = text + length + 1) {
+        const size_t size = strcspn(word, " ");
+        const size_t cost = 1 + (memchr(word, '/', size) ? MIN(size, PATH_BYTES) : size);
+
+        if (cost > room)
+            return length;
+        room -= cost;
+        length = (size_t)(word - text) + size;
+        if (!text[length])
+            return length;
+    }
+}
+
+/* Returns the first sentence, which says what has happened. Later ones have details, and advice for
+ * other commands. A long one loses its outer contexts if that is enough, and otherwise its end. */
+static char *shorten_message(const char *message, size_t room)
+{
+    CLEANUP(free_ptr) char *sentence = text_format("%.*s", (int)strcspn(message, "\n"), message);
+    char *stop = strstr(sentence, ". ");
+
+    if (stop)
+        *stop = 0;
+    for (const char *cause = sentence, *end;; cause = end + 2) {
+        if ((cause == sentence || isupper((unsigned char)*cause)) &&
+            !cause[measure_beginning(cause, room)])
+            return text_copy(cause);
+        end = strstr(cause, ": ");
+        /* What follows a bracket is no message of its own, but may be a quoted answer. */
+        if (!end || cause + strcspn(cause, "({<") < end)
+            return text_format("%.*s ...", (int)measure_beginning(sentence, room), sentence);
+    }
+}
+
+/* `room`: for the message; 0: all of it. */
+static void append_reason(struct buffer *line, const char *label, const char *code,
+                          const char *message, size_t room)
+{
+    CLEANUP(free_ptr) char *suffix = text_format(" [%s]", code);
+    CLEANUP(free_ptr) char *text = room ? shorten_message(message, room) : text_copy(message);
 
     (void)buffer_printf(line, ". %s: ", label);
-    append_flat(line, reason->message);
-    if (!text_ends_with(reason->message, code))
-        (void)buffer_printf(line, "%s", code);
+    append_flat(line, text);
+    if (!text_ends_with(text, suffix))
+        (void)buffer_printf(line, "%s", suffix);
+}
+
+static void append_hint(struct buffer *line, const char *code)
+{
+    const struct catalogue_entry *entry = catalogue_find(code);
+
+    if (!entry || !entry->hint)
+        (void)buffer_printf(line, ". See `snapshotctl explain %s`", code);
+    else if (*entry->hint)
+        (void)buffer_printf(line, ". %s", entry->hint);
+}
+
+/* Of two reasons, the user has to act on that of the save. */
+static void append_unsaved(struct buffer *line, const struct auto_outcome *outcome,
+                           const char *state, size_t room)
+{
+    static const char *const implied[] = {"snapshot-missing", "auto-backoff", NULL};
+    const struct error *first = &outcome->not_restored, *second = &outcome->not_saved;
+    const struct error *last = second->code ? second : first;
+    const bool pauses = error_is(second, "auto-backoff");
+    const bool repeats = pauses && *outcome->earlier->code;
+    const char *code = repeats ? outcome->earlier->code : last->code;
+
+    if (second->code && room == 0)
+        append_reason(line, "Not restored", first->code, first->message, room);
+    else if (second->code && !error_is(first, code) && !error_is_one_of(first, implied))
+        (void)buffer_printf(line, ". Not restored [%s]", first->code);
+    append_reason(line, second->code ? "Not saved" : "Not restored", code,
+                  repeats ? outcome->earlier->message : last->message, room);
+    if (outcome->was_restarted)
+        (void)buffer_printf(line, ". The program was started again");
+    if (repeats)
+        (void)buffer_printf(line, ". %s, unless you remove %s/.auto [auto-backoff]",
+                            second->message, state);
+    else if (outcome->blames_unit)
+        (void)buffer_printf(line, ". See \"A hardened unit\" in docs/guides/services.md");
+    else
+        append_hint(line, code);
 }
 
 static void append_cold_start(struct buffer *line, const struct auto_outcome *outcome,
-                              const char *time)
+                              const char *state, bool verbose)
 {
+    CLEANUP(free_ptr) char *time = text_duration(outcome->seconds);
     CLEANUP(free_ptr) char *size = text_bytes(outcome->bytes);
-    const bool has_one_reason = outcome->version == 0 && !outcome->not_saved.code;
+    /* All options of a unit have to be named. */
+    const size_t room = verbose ? 0 : outcome->blames_unit ? SIZE_MAX : REASON_BYTES;
 
-    (void)buffer_printf(line, "started cold %s %s",
-                        outcome->includes_load ? "in" : "with a delay of", time);
-    if (outcome->version > 0)
-        (void)buffer_printf(line, ", and saved %s@%" PRIu64 " (%s)", outcome->id, outcome->version,
-                            size);
-    append_reason(line, has_one_reason ? "Not restored or saved" : "Not restored",
-                  &outcome->not_restored);
-    if (outcome->not_saved.code)
-        append_reason(line, "Not saved", &outcome->not_saved);
+    (void)buffer_printf(line, "started cold %s %s", outcome->includes_load ? "in" : "after", time);
+    if (outcome->version == 0) {
+        append_unsaved(line, outcome, state, room);
+        return;
+    }
+    (void)buffer_printf(line, ", and saved %s@%" PRIu64 " (%s)", outcome->id, outcome->version,
+                        size);
+    append_reason(line, "Not restored", outcome->not_restored.code, outcome->not_restored.message,
+                  room);
     if (outcome->displaced > 0)
         (void)buffer_printf(line, ". Removed %u other snapshot%s to stay within $STASIS_CACHE_SIZE",
                             outcome->displaced, outcome->displaced == 1 ? "" : "s");
 }
 
-/* A note ends with its code in brackets. Each start has those that are left out. */
+/* A note ends with its code in brackets. Most are about a snapshot. */
 static void append_note_codes(struct buffer *line, const struct auto_outcome *outcome)
 {
-    static const char *const usual[] = {"later-changes", "name-in-use", "pipe-outside", NULL};
     json_auto_t *codes = json_array();
 
     for (size_t i = 0; i < json_array_size(outcome->notes); i++) {
@@ -66,15 +149,16 @@ static void append_note_codes(struct buffer *line, const struct auto_outcome *ou
         char *code = open && text_ends_with(note, "]")
                          ? text_format("%.*s", (int)strlen(open) - 2, open + 1)
                          : NULL;
+        const struct catalogue_entry *entry = code ? catalogue_find(code) : NULL;
 
-        if (!code || pattern_matches_any(code, usual))
+        if (!entry || text_equal(entry->hint, ""))
             continue;
         /* These are of no use without the names in them. */
         if (text_equal(code, "store-variables") ||
             (text_equal(code, "randomness-shared") && !outcome->not_restored.code)) {
             (void)buffer_printf(line, ". ");
             append_flat(line, note);
-        } else {
+        } else if (outcome->version > 0) {
             (void)json_array_append_once(codes, json_string(code));
         }
     }
@@ -84,14 +168,14 @@ static void append_note_codes(struct buffer *line, const struct auto_outcome *ou
     }
 }
 
-char *auto_outcome_format(const struct auto_outcome *outcome, bool verbose)
+char *auto_outcome_format(const struct auto_outcome *outcome, const char *state, bool verbose)
 {
     CLEANUP(free_ptr) char *time = text_duration(outcome->seconds);
     struct buffer line = BUFFER_INIT(OUTCOME_MAXIMUM);
 
     (void)buffer_printf(&line, "snapshotctl: ");
     if (outcome->not_restored.code)
-        append_cold_start(&line, outcome, time);
+        append_cold_start(&line, outcome, state, verbose);
     else
         (void)buffer_printf(&line, "restored %s@%" PRIu64 " in %s", outcome->id, outcome->version,
                             time);

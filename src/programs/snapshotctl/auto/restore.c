@@ -131,7 +131,7 @@ static int restore_newest(struct attempt_child *child, struct store *store, stru
     if (r < 0)
         return r;
     if (version == 0)
-        return error_set(error, "snapshot-missing", ENOENT, "There is no snapshot of this command");
+        return error_set(error, "snapshot-missing", ENOENT, "It had no snapshot yet");
     attempt_send_values(child, json_build("{sI}", "version", (json_int_t)version));
     if (version == history->version && history->faults == AUTO_FAULTS)
         return error_set(error, "auto-backoff", 0,

@@ -38,8 +38,7 @@ int rights_check_root(struct error *error)
     if (geteuid() != 0)
         return error_set(error, "not-root", EPERM, "Snapshots need root");
     if (prctl(PR_CAPBSET_READ, (unsigned long)CAP_SYS_ADMIN) == 0)
-        return error_set(error, "not-root", EPERM,
-                         "Snapshots need CAP_SYS_ADMIN, so a container has to be privileged");
+        return error_set(error, "not-root", EPERM, "Snapshots need the capability SYS_ADMIN");
     return 0;
 }
 
@@ -153,11 +152,10 @@ bool rights_name_unit_options(struct error *reason)
     if (!names)
         return false;
     if (options == read_only_options)
-        (void)error_set(reason, "storage", 0,
-                        "%s has %s, so Stasis can't write to one of its directories (%s)", unit,
-                        names, failure);
+        (void)error_set(reason, "storage", 0, "%s has %s, so Stasis can't write (%s)", unit, names,
+                        failure);
     else if (error_is_one_of(reason, own_codes))
-        (void)error_set(reason, reason->code, 0, "%s has %s, so snapshots can't work (%s)", unit,
+        (void)error_set(reason, reason->code, 0, "%s has %s, so snapshots can't work. %s", unit,
                         names, failure);
     else
         (void)error_set(reason, "not-root", 0, "%s has %s, so snapshots can't work", unit, names);

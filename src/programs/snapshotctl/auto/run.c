@@ -58,12 +58,16 @@ static uint64_t attempt_number(const struct attempt *attempt, const char *name)
 
 static char *format_outcome(struct auto_start *start)
 {
+    struct auto_outcome *outcome = &start->outcome;
+
     /* The line names the options once. */
-    if (rights_name_unit_options(&start->outcome.not_restored))
-        error_done(&start->outcome.not_saved);
+    outcome->blames_unit = rights_name_unit_options(&outcome->not_restored);
+    if (outcome->blames_unit)
+        error_done(&outcome->not_saved);
     else
-        (void)rights_name_unit_options(&start->outcome.not_saved);
-    return auto_outcome_format(&start->outcome, start->request->invocation->verbose);
+        outcome->blames_unit = rights_name_unit_options(&outcome->not_saved);
+    outcome->earlier = &start->history.reason;
+    return auto_outcome_format(outcome, start->state, start->request->invocation->verbose);
 }
 
 static void print_outcome(struct auto_start *start)
@@ -72,15 +76,6 @@ static void print_outcome(struct auto_start *start)
 
     relay_print(&start->foreground.errors, line);
     notify_status(line);
-}
-
-/* Without this, the line would not help a user whose command differs each time. */
-static void explain_missing_snapshot(struct error *reason, const struct history_siblings *siblings)
-{
-    CLEANUP(free_ptr) char *message = text_copy(reason->message);
-
-    if (siblings->differences)
-        (void)error_set(reason, reason->code, 0, "%s; %s", message, siblings->differences);
 }
 
 /* After a failed restore. `version`: 0 if there was none. */
@@ -101,8 +96,10 @@ static bool is_worth_saving(struct auto_start *start, uint64_t version)
         history_has_retired(&start->history, version))
         (void)error_set(&outcome->not_restored, "auto-copies-ended", 0, "%s",
                         start->history.reason.message);
-    if (saves && version == 0 && is_new)
-        explain_missing_snapshot(&outcome->not_restored, &siblings);
+    /* Without this, the line would not help a user whose command differs each time. */
+    if (saves && version == 0 && is_new && siblings.differences)
+        (void)error_set(&outcome->not_restored, outcome->not_restored.code, 0,
+                        "The saved start differs in %s", siblings.differences);
     saves = saves && history_check_save(&start->history, &siblings, now, &outcome->not_saved) == 0;
     free(siblings.differences);
     start->history.why_cold =
@@ -274,8 +271,6 @@ static bool try_save(struct auto_start *start, struct attempt *attempt)
 static int replace_lost_source(struct auto_start *start, struct error *error)
 {
     struct foreground *foreground = &start->foreground;
-    struct error *reason = &start->outcome.not_saved;
-    CLEANUP(free_ptr) char *message = text_copy(reason->message);
     int r = 0;
 
     /* One that was asked to end gets its time for that. */
@@ -283,7 +278,7 @@ static int replace_lost_source(struct auto_start *start, struct error *error)
         (void)workload_stop(start->state, foreground->name, 0, NULL);
     foreground_await_end(foreground);
     if (!foreground->ending) {
-        (void)error_set(reason, reason->code, 0, "%s. The program was started again", message);
+        start->outcome.was_restarted = true;
         r = start_cold(start, false, error);
     }
     port_gate_open(&start->gate);
@@ -442,7 +437,7 @@ static int run_as_plain_program(struct auto_start *start, struct error *reason, 
 int auto_run(const struct auto_request *request, const struct error *obstacle, struct error *error)
 {
     static const char *const of_command[] = {"command-not-found", "command-not-executable",
-                                             "directory-missing", NULL};
+                                             "directory-missing", "workload-exists", NULL};
     const bool attached = !option_flag(request->invocation, "detach");
     CLEANUP(auto_start_done)
     struct auto_start start = {.request = request,

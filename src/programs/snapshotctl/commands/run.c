@@ -195,9 +195,8 @@ static int run_automatically(const struct invocation *invocation,
         return error_set(error, "usage", 0, "--auto can't be combined with --host-pids or --stdio");
     if (!obstacle->code && json_array_size(json_object_get(engine->profile, "ready")) == 0)
         (void)error_set(obstacle, "source-no-probe", 0,
-                        engine->profile ? "The profile has no member `ready`. Add --ready URL"
-                                        : "The command is no known engine. Add --ready URL, or "
-                                          "--engine NAME for a script that starts one");
+                        engine->profile ? "The profile has no member `ready`"
+                                        : "The command is no known engine");
     return auto_run(&request, obstacle, error);
 }
 
