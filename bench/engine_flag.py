@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The part of bench/engine for `run --auto`: what its first start costs, and what the second one gains."""
+"""The parts of bench/engine for `run --auto`: what its first start costs, and what the second one gains."""
 import json
 import os
 import pathlib
@@ -9,14 +9,14 @@ import subprocess
 import sys
 import time
 
-from engine_machine import QUESTION, START_SECONDS, Bench, await_engine
+from engine_machine import PORT, QUESTION, START_SECONDS, Bench, await_engine
 
 WAYS = {"plain": "", "first": ", and saved ", "second": "snapshotctl: restored "}
 
 
-def time_start(bench: Bench, way: str, is_cached: bool) -> float:
+def time_start(bench: Bench, options: list[str], command: list[str], way: str, is_cached: bool) -> float:
     """The seconds to the first answer. The start ends only when its snapshot is complete."""
-    flag = [] if way == "plain" else [bench.settings.snapshotctl, "run", "--auto", "--"]
+    flag = [] if way == "plain" else [bench.settings.snapshotctl, "run", "--auto", *options, "--"]
     log = bench.folder / "errors"
     if way == "first":
         shutil.rmtree(bench.folder / "root", ignore_errors=True)
@@ -24,7 +24,7 @@ def time_start(bench: Bench, way: str, is_cached: bool) -> float:
     if not is_cached:
         pathlib.Path("/proc/sys/vm/drop_caches").write_text("3")
     begin = time.monotonic()
-    with log.open("w") as errors, subprocess.Popen([*flag, *bench.command()], env=bench.variables,
+    with log.open("w") as errors, subprocess.Popen([*flag, *command], env=bench.variables,
                                                    stdout=subprocess.DEVNULL, stderr=errors) as process:
         try:
             bench.answers.add(json.dumps(await_engine("POST", "/v1/completions", QUESTION)["choices"]))
@@ -39,15 +39,25 @@ def time_start(bench: Bench, way: str, is_cached: bool) -> float:
     return seconds
 
 
-def compare_starts(bench: Bench) -> None:
-    time_start(bench, "plain", is_cached=True)  # fills the compile caches
+def compare_starts(bench: Bench, options: list[str], command: list[str]) -> None:
+    time_start(bench, options, command, "plain", is_cached=True)  # fills the compile caches
     print(f"{'page cache':12}{'start':8}{'seconds':>8}{'from':>7}{'to':>7}{'ratio to plain':>16}")
     for is_cached in (True, False):
         samples: dict[str, list[float]] = {way: [] for way in WAYS}
         for _ in range(bench.settings.rounds):
             for way in WAYS:
-                samples[way].append(time_start(bench, way, is_cached))
+                samples[way].append(time_start(bench, options, command, way, is_cached))
         for way, times in samples.items():
             seconds = statistics.median(times)
             print(f"{'warm' if is_cached else 'empty':12}{way:8}{seconds:8.2f}{min(times):7.2f}{max(times):7.2f}"
                   f"{seconds / statistics.median(samples['plain']):16.3f}", flush=True)
+
+
+def compare_starts_of_vllm(bench: Bench) -> None:
+    compare_starts(bench, [], bench.command())
+
+
+def compare_starts_of_fastapi(bench: Bench) -> None:
+    server = pathlib.Path(__file__).resolve().parents[1] / "tests/engines/fastapi_app.py"
+    compare_starts(bench, ["--ready", f"http://localhost:{PORT}"],
+                   ["python3.13", "-I", str(server), str(bench.model), str(PORT)])

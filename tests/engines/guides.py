@@ -170,10 +170,13 @@ def test_a_group(reader):
 def test_a_server_of_your_own(reader):
     reader.follow(steps("engines.md", "A server of your own"))
     contains(run("curl", "-sSf", "localhost:8000/factor/15").stdout, '"factors": [3, 5]')
+    [of_url] = [snapshot["id"] for snapshot in ask("list")["snapshots"]]
+    reader.follow(steps("engines.md", "Test each restored server"))
+    [of_profile] = {snapshot["id"] for snapshot in ask("list")["snapshots"]} - {of_url}
     clean_up = steps("engines.md", "Clean up")
-    reader.names[clean_up[-1].command.split()[-1]] = ask("list")["snapshots"][0]["id"]
+    reader.names[clean_up[-1].command.split()[-1]] = of_profile
     reader.follow(clean_up)
-    equal(ask("list")["snapshots"], [])
+    equal([snapshot["id"] for snapshot in ask("list")["snapshots"]], [of_url])
 
 
 @pytest.mark.long

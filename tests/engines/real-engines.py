@@ -125,6 +125,20 @@ def test_the_page_of_the_flag(machine, monkeypatch):
     equal(machine.must("list")["snapshots"], [])
 
 
+def test_fastapi_with_a_url(machine):
+    runtime = stores.runtime("vllm")  # for its FastAPI, transformers and model
+    command = [runtime / "bin/python3.13", "-I", SOURCE / "tests/engines/fastapi_app.py", runtime / "model", PORT]
+    machine.timeout = 600
+    answers = []
+    for way in "and saved", "restored auto-":
+        start = Start(machine, command, "--ready", f"http://localhost:{PORT}")
+        contains(start.line(), way)
+        answers.append(completion(PORT))
+        start.stop()
+    equal(answers[0][0]["text"], " Paris.")
+    equal(answers[1], answers[0], "the text and the logits of the copy")
+
+
 def test_vllm_with_the_flag(machine):
     install(machine, "vllm")
     command = ["vllm", "serve", MODEL, "--enable-sleep-mode", "--port", PORT]
