@@ -25,7 +25,8 @@ lint: build ## check the source: layers, names, format, scripts, manuals and mor
 	@tools/install-dependencies test
 	@tools/lint
 
-format: ## format the C files in place
+format: ## format the C files in place, and write what the charts take from the profiles
+	@tools/chart-engines
 	@find src tests examples bench -name '*.[ch]' -exec clang-format -i {} +
 
 cluster: ## start a two-node Kubernetes cluster on this machine (as root)

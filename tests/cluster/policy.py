@@ -49,7 +49,7 @@ def behind_proxy(container):
 
 
 PROFILES = pathlib.Path(__file__).resolve().parents[2] / "src/host/engine/profiles"
-# The policy can't read the profiles, so it has their commands a second time.
+# The policy can't read the profiles, so tools/chart-engines turns their commands into a pattern.
 ENGINES = [{"command": ["sh", "-c", f"exec {command} --port 80"]} for file in sorted(PROFILES.glob("*.json"))
            for command in json.loads(file.read_text()).get("commands", [])]
 SECOND_CONTAINERS = [

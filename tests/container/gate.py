@@ -71,7 +71,7 @@ class Operation:
 class Labelled:
     """A pod with the label, as it is shaped. Its user is not root."""
 
-    def __init__(self, setup, command=None, own=None, annotations=None, **variables):
+    def __init__(self, setup, command=None, own=None, annotations=None, limits=None, **variables):
         here = setup.containerd.bed
         self.setup, self.name = setup, here.next_name("pod")
         self.control, self.data = (here.directory / f"{self.name}-{name}" for name in ("control", "data"))
@@ -81,6 +81,7 @@ class Labelled:
         (self.data / "weights").write_text("right weights")
         self.gate = [ENTRYPOINT, "--probe", *(own or HEALTH)]
         self.spec = {"name": "main", "command": [ENTRYPOINT, "--", *(command or ENGINE)],
+                     "resources": {"limits": limits or {}},
                      "startupProbe": {"exec": {"command": self.gate}, "failureThreshold": 1800}}
         self.json = {"metadata": {"labels": {"nvidia.com/snapshot-auto": "true"}, "annotations": annotations or {}},
                      "spec": {"containers": [self.spec]}}
@@ -261,6 +262,7 @@ until [ -e /snapshot-control/restore-failed ]; do sleep 0.3; done; exec sleep 10
 
 UNSAVED = {
     "source-no-probe": {"command": ["sleep", "1000"], "own": ["none"]},
+    "engine-unsupported": {"annotations": {"nvidia.com/snapshot-engine": "ollama"}, "limits": {"nvidia.com/gpu": 1}},
     "engine-unknown": {"annotations": {"nvidia.com/snapshot-engine": "steam"}},
     "pod-model": {"annotations": {"nvidia.com/snapshot-model": "/data/../etc"}},
     "entrypoint-old": {"command": ["sh", "-c", OLD_ENTRYPOINT], "own": ["exec", "true"], "RESTORE_SOURCE": "true"},

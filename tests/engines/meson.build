@@ -28,6 +28,7 @@ suites += {
   'engines/hooks': {'also': 'sanitized'},
   'engines/hooks-container': {},
   'engines/models': {'long': true},
+  'engines/ollama': {'long': true},
   'engines/profiles': {'long': true},
   'engines/reads': {'long': true, 'also': 'sanitized'},
   'engines/real-engines': {'only_long': true, 'slow': true},

@@ -115,6 +115,17 @@ def test_readme_of_a_chart(directory):
     contains(run(tool, chart).stderr, "the value new.inner.silent has no comment")
 
 
+def test_engines_of_a_chart(directory):
+    """A new profile is all that the chart needs, and the check finds a chart that lacks it"""
+    for folder in "charts/snapshot/templates", "src/host/engine/profiles":
+        shutil.copytree(SOURCE / folder, f"{directory}/{folder}")
+    tool, root = SOURCE / "tools/chart-engines", pathlib.Path(directory)
+    (root / "src/host/engine/profiles/new.json").write_text('{"commands": ["new.py serve"], "images": ["new-*"]}')
+    contains(run(tool, "--check", root).stderr, "differs from the profiles")
+    equal([run(tool, *options, root).returncode for options in ([], ["--check"])], [0, 0])
+    contains((root / "charts/snapshot/templates/_engines.tpl").read_text(), r"|new\.py\s+serve|", "|new-[^/]*|")
+
+
 def image_with(path, files):
     """An archive as `docker save` makes it, with one layer."""
     layer = io.BytesIO()

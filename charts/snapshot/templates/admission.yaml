@@ -67,9 +67,9 @@ spec:
         object.spec.containers.filter(one, size(one.?resources.?claims.orValue([])) > 0 ||
         one.?resources.?limits.orValue({}).exists(name, name.startsWith('nvidia.com/')) ||
         (one.?command.orValue([]) + one.?args.orValue([])).join(' ').matches(
-        r'(^|[\s/;&|("])(vllm\s+serve|vllm\.entrypoints\.(cli\.main|[a-z.]+api_server(\.entry)?)|sglang(\s+serve|\.launch_server)|llama-server|trtllm-serve|tensorrt_llm\.commands\.serve|vllm-nonroot-entrypoint\.sh)(["\s]|$)') ||
+        r'(^|[\s/;&|("])({{ include "stasis.engine-commands" $ }})(["\s]|$)') ||
         size(one.?command.orValue([])) == 0 &&
-        one.?image.orValue('').matches(r'(^|/)(vllm(-openai[^/]*)?|llama\.cpp)([:@][^/]*)?$')).map(one, one.name)
+        one.?image.orValue('').matches(r'(^|/)({{ include "stasis.engine-images" $ }})([:@][^/]*)?$')).map(one, one.name)
     {{- end }}
     # A name that none has is a failure below.
     - name: place

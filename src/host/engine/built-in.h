@@ -4,3 +4,4 @@
 
 extern const char *const built_in_profiles[]; /* JSON texts */
 extern const char *const built_in_choices[];  /* their names, and ENGINE_AUTO and ENGINE_NONE */
+extern const char built_in_choice_list[];     /* the same, as "auto|vllm|...|none" */

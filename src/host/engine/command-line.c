@@ -30,6 +30,7 @@ static const char *const launchers[] = {
     "dumb-init",
     "catatonit",
     "docker-init",
+    "root", /* stasis-root, as a workload sees it */
     "uv",
     "uvx",
     "run",
@@ -158,15 +159,21 @@ static const char *shell_script(const json_t *command, size_t first)
     return NULL;
 }
 
+json_t *command_line_match(const json_t *command, const json_t *patterns)
+{
+    json_t *rest = NULL;
+
+    for (size_t i = 0; !rest && i < json_array_size(patterns); i++)
+        rest = pattern_match(command, program_index(command), word_at(patterns, i));
+    return rest;
+}
+
 static json_t *commands_match(const json_t *commands, const json_t *patterns)
 {
-    const json_t *command;
     json_t *rest = NULL;
-    size_t i;
 
-    json_array_foreach(commands, i, command) for (size_t k = 0;
-                                                  !rest && k < json_array_size(patterns); k++)
-        rest = pattern_match(command, program_index(command), word_at(patterns, k));
+    for (size_t i = 0; !rest && i < json_array_size(commands); i++)
+        rest = command_line_match(json_array_get(commands, i), patterns);
     return rest;
 }
 
@@ -213,6 +220,21 @@ json_t *command_line_find(const json_t *commands, const json_t *patterns)
         rest = commands_match(inner, patterns);
     }
     return rest;
+}
+
+const char *command_line_variable(const json_t *command, const json_t *names)
+{
+    for (size_t i = program_index(command); i > 0; i--) {
+        const char *word = word_at(command, i - 1);
+
+        for (size_t k = 0; k < json_array_size(names); k++) {
+            const size_t length = strlen(word_at(names, k));
+
+            if (strncmp(word, word_at(names, k), length) == 0 && word[length] == '=')
+                return word + length + 1;
+        }
+    }
+    return NULL;
 }
 
 /* Returns the end of `argument` after the flag: "" or "=VALUE". NULL: it is another argument. */

@@ -14,6 +14,13 @@
  */
 json_t *command_line_find(const json_t *commands, const json_t *patterns);
 
+/* The same for one command, without a look into scripts. */
+json_t *command_line_match(const json_t *command, const json_t *patterns);
+
+/* The value that a command such as `env NAME=VALUE PROGRAM` gives one of these variables, or NULL.
+ * Borrowed. */
+const char *command_line_variable(const json_t *command, const json_t *names);
+
 /* These take "_" for "-" in a flag, as the parsers of engines do. The last one appends each value
  * of each of `flags`, which may be repeated and have several. */
 bool arguments_have_flag(const json_t *arguments, const char *flag);

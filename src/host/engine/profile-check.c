@@ -164,6 +164,7 @@ static int port_setting_check(const json_t *value, const char *path, struct erro
     static const struct member_rule rules[] = {
         {.name = "flags", .check = string_check, .is_list = true},
         {.name = "variables", .check = string_check, .is_list = true},
+        {.name = "address", .check = boolean_check},
         {.name = "default", .check = port_number_check},
         {0},
     };
@@ -307,6 +308,10 @@ int profile_check(const json_t *profile, struct error *error)
         {.name = "name", .check = short_name_check},
         {.name = "extends", .check = short_name_check},
         {.name = "commands", .check = pattern_check, .is_list = true},
+        {.name = "images", .check = string_check, .is_list = true},
+        {.name = "onlyAsCommand", .check = boolean_check},
+        {.name = "keepsState", .check = boolean_check},
+        {.name = "remembersGpus", .check = boolean_check},
         {.name = "variables", .check = variables_check},
         {.name = "oneMachine", .check = one_machine_check},
         {.name = "unsupported", .check = unsupported_feature_check, .is_list = true},

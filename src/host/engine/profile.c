@@ -16,27 +16,42 @@ const char *const *engine_names(void)
     return built_in_choices;
 }
 
-json_t *engine_command_patterns(void)
+static bool is_found_only_as_command(const json_t *profile)
+{
+    return json_is_true(json_object_get(profile, "onlyAsCommand"));
+}
+
+json_t *engine_patterns(const char *member)
 {
     json_t *patterns = json_array();
 
     for (const char *const *text = built_in_profiles; *text; text++) {
         json_auto_t *profile = json_loads(*text, 0, NULL);
 
-        json_array_extend(patterns, json_object_get(profile, "commands"));
+        if (!is_found_only_as_command(profile))
+            json_array_extend(patterns, json_object_get(profile, member));
     }
     return patterns;
 }
 
-bool profile_is_of_built_in_engine(const json_t *profile)
+bool profile_is_of_stateless_engine(const json_t *profile)
 {
     const json_t *command = json_array_get(json_object_get(profile, "commands"), 0);
-    json_auto_t *patterns = engine_command_patterns();
+    bool is_built_in = false;
 
-    for (size_t i = 0; i < json_array_size(patterns); i++)
-        if (json_equal(command, json_array_get(patterns, i)))
-            return true;
-    return false;
+    for (const char *const *text = built_in_profiles; *text && !is_built_in; text++) {
+        json_auto_t *built_in = json_loads(*text, 0, NULL);
+        const json_t *patterns = json_object_get(built_in, "commands");
+
+        for (size_t i = 0; i < json_array_size(patterns); i++)
+            is_built_in |= json_equal(command, json_array_get(patterns, i));
+    }
+    return is_built_in && !json_is_true(json_object_get(profile, "keepsState"));
+}
+
+bool profile_remembers_gpus(const json_t *profile)
+{
+    return json_is_true(json_object_get(profile, "remembersGpus"));
 }
 
 static bool names_a_profile(const char *name)
@@ -61,7 +76,10 @@ static int built_in_find(const char *name, const json_t *commands, json_t **ret_
 {
     for (const char *const *text = built_in_profiles; *text; text++) {
         json_auto_t *profile = json_loads(*text, 0, NULL);
-        json_auto_t *arguments = command_line_find(commands, json_object_get(profile, "commands"));
+        const json_t *patterns = json_object_get(profile, "commands");
+        json_auto_t *arguments = is_found_only_as_command(profile)
+                                     ? command_line_match(json_array_get(commands, 0), patterns)
+                                     : command_line_find(commands, patterns);
 
         if (!profile)
             return error_set(error, "out-of-memory", ENOMEM, "could not read the profiles");

@@ -27,8 +27,9 @@ struct engine_choice {
 /* The names that a choice accepts. Ends with NULL. */
 const char *const *engine_names(void);
 
-/* The commands of all known engines, as patterns for command_line_find(). A new reference. */
-json_t *engine_command_patterns(void);
+/* The "commands" or the "images" that show which container of a pod has the engine: patterns for
+ * command_line_find() or fnmatch(). A new reference. */
+json_t *engine_patterns(const char *member);
 
 /* Checks a choice without a workload. "engine-unknown", "profile-invalid", "hook-invalid" */
 int engine_choice_check(const struct engine_choice *choice, struct error *error);
@@ -41,8 +42,12 @@ int profile_find(const struct engine_choice *choice, const json_t *commands, jso
 
 const char *profile_name(const json_t *profile);
 
-/* Whether it is that of vLLM or another built-in engine, or extends one. It may be NULL. */
-bool profile_is_of_built_in_engine(const json_t *profile);
+/* Whether it is that of a built-in engine that keeps no state in files, such as vLLM, or extends
+ * one. It may be NULL. */
+bool profile_is_of_stateless_engine(const json_t *profile);
+
+/* Whether a copy would look for the very GPUs that its source has found. It may be NULL. */
+bool profile_remembers_gpus(const json_t *profile);
 
 /* The variables with which the engine has to be started: an object of strings, or NULL. Borrowed.
  */

@@ -10,6 +10,8 @@
 #include "host/engine/command-line.h"
 #include "host/engine/profile.h"
 
+enum { HTTP_PORT = 80, HTTPS_PORT = 443 };
+
 /* The script of a shell that has not started the engine yet may have $NAME or ${NAME}. */
 static char *setting_expand(const struct hook_target *target, const char *text)
 {
@@ -31,12 +33,38 @@ static char *setting_read(const struct hook_target *target, const json_t *argume
     const json_t *flags = json_object_get(setting, "flags");
     const struct hook_target engine = {.arguments = arguments};
     const char *first = json_string_value(json_array_get(arguments, 0));
+    const json_t *variables = json_object_get(setting, "variables");
+    const char *assigned = command_line_variable(target->arguments, variables);
     char *text;
 
     if (json_is_true(json_object_get(setting, "firstArgument")) && first && first[0] != '-')
         return text_copy(first);
     text = hook_target_setting(arguments ? &engine : target, flags, NULL);
-    return text ? text : hook_target_setting(target, NULL, json_object_get(setting, "variables"));
+    if (!text && assigned && *assigned)
+        return text_copy(assigned);
+    return text ? text : hook_target_setting(target, NULL, variables);
+}
+
+/* `address` is [SCHEME://][HOST][:PORT][/PATH], maybe in quotes. As for Ollama, a port that is
+ * missing or wrong is that of the scheme, or else `otherwise`. */
+static int port_of_address(const char *address, int otherwise)
+{
+    static const char trimmed[] = " \t\r\n\"'";
+    const char *whole = address + strspn(address, trimmed), *slashes = strstr(whole, "://");
+    const char *start = slashes ? slashes + strlen("://") : whole;
+    CLEANUP(free_ptr) char *host = text_format("%.*s", (int)strcspn(start, "/"), start);
+    /* An IPv6 address without brackets has no port: more than a number follows its first colon. */
+    char *bracket = strchr(host, ']'), *colon = strchr(bracket ? bracket : host, ':');
+    int port;
+
+    if (colon) {
+        colon[strcspn(colon, trimmed)] = 0;
+        if (text_to_int(colon + 1, &port) == 0 && port >= 0 && port <= UINT16_MAX)
+            return port;
+    }
+    if (text_starts_with(whole, "http://"))
+        return HTTP_PORT;
+    return text_starts_with(whole, "https://") ? HTTPS_PORT : otherwise;
 }
 
 /* NULL if the port is unknown, or if the engine chooses one. */
@@ -44,17 +72,20 @@ static json_t *port_resolve(const struct hook_target *target, const json_t *argu
                             json_t *setting)
 {
     CLEANUP(free_ptr) char *text = NULL, *expanded = NULL;
-    int port;
+    json_t *usual = json_object_get(setting, "default");
+    int port = 0;
 
     if (!json_is_object(setting))
         return json_incref(setting);
     text = setting_read(target, arguments, setting);
     if (!text)
-        return json_incref(json_object_get(setting, "default"));
+        return json_incref(usual);
     expanded = setting_expand(target, text);
-    if (!expanded || text_to_int(expanded, &port) < 0 || port < 1 || port > UINT16_MAX)
+    if (expanded && json_is_true(json_object_get(setting, "address")))
+        port = port_of_address(expanded, (int)json_integer_value(usual));
+    else if (!expanded || text_to_int(expanded, &port) < 0)
         return NULL;
-    return json_integer(port);
+    return port >= 1 && port <= UINT16_MAX ? json_integer(port) : NULL;
 }
 
 static json_t *string_resolve(const struct hook_target *target, const json_t *arguments,

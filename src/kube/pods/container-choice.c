@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "kube/pods/container-choice.h"
 
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,15 +30,19 @@ bool container_asks_for_gpus(const json_t *container)
     return json_array_size(json_object_get(resources, "claims")) > 0;
 }
 
-/* The images of these engines start them, so a pod needs no command that would show it. */
+/* The images of some engines start them, so a pod needs no command that would show it. */
 static bool image_starts_engine(const char *image)
 {
     const char *slash = strrchr(image, '/');
     CLEANUP(free_ptr) char *name = text_copy(slash ? slash + 1 : image);
+    json_auto_t *patterns = engine_patterns("images");
 
     name[strcspn(name, ":@")] = 0;
-    return text_equal(name, "vllm") || text_starts_with(name, "vllm-openai") ||
-           text_equal(name, "llama.cpp");
+    for (size_t i = 0; i < json_array_size(patterns); i++) {
+        if (fnmatch(json_string_value(json_array_get(patterns, i)), name, 0) == 0)
+            return true;
+    }
+    return false;
 }
 
 static bool container_runs_engine(const json_t *container, const json_t *patterns)
@@ -65,7 +70,7 @@ const char *pod_default_container(const json_t *pod)
 
     if (kube_find(containers, "name", "main"))
         return "main";
-    patterns = engine_command_patterns();
+    patterns = engine_patterns("commands");
     json_array_foreach(containers, i, container)
     {
         if (container_asks_for_gpus(container) || container_runs_engine(container, patterns))

@@ -121,7 +121,7 @@ static void apply_exemptions(const struct capture *capture, json_t *entries, con
     }
 }
 
-/* A built-in engine keeps no state in the files that it writes, and needs a token only for its
+/* An engine like vLLM keeps no state in the files that it writes, and needs a token only for its
  * download. It lists its working directory only because Python looks for modules there. */
 void capture_start_record_prepare(struct capture *capture, int root, json_t *uses)
 {
@@ -134,7 +134,7 @@ void capture_start_record_prepare(struct capture *capture, int root, json_t *use
     if (hooks_are_chosen(&capture->request->hooks))
         (void)hooks_find_profile(&capture->request->hooks, capture->source.root, &target, &profile,
                                  NULL);
-    is_engine = profile_is_of_built_in_engine(profile);
+    is_engine = profile_is_of_stateless_engine(profile);
     add_exempt_patterns(capture, root, profile, directory);
     apply_exemptions(capture, reads->files, uses, is_engine);
     apply_exemptions(capture, reads->paths, uses, is_engine);

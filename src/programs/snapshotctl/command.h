@@ -141,9 +141,6 @@ extern const struct command checkpoint_in_cluster, restore_in_cluster,
 extern const struct command list_in_cluster, inspect_in_cluster, verify_in_cluster,
     delete_in_cluster, gc_in_cluster, doctor_in_cluster; /* cluster-snapshots.c */
 
-/* The values of --engine: those of engine_names(). */
-#define ENGINE_CHOICES "auto|vllm|sglang|trtllm|llama.cpp|openai|none"
-
 /* Operands that several commands have. */
 #define OPERAND_WORKLOAD                                                            \
     {                                                                               \

@@ -20,6 +20,7 @@
 #include "base/protocol/vocabulary.h"
 #include "kube/auto/messages.h"
 #include "kube/client/object.h"
+#include "kube/pods/container-choice.h"
 #include "kube/pods/gate.h"
 #include "operations/hooks/source.h"
 #include "programs/agent/operations/answer.h"
@@ -60,6 +61,11 @@ static int plan_source(struct operation *operation, char **ret_variables, struct
                          "Container '%s' has neither a known engine nor a probe that shows when "
                          "it has started",
                          operation->order->container);
+    if (profile_remembers_gpus(profile) &&
+        container_asks_for_gpus(operation_pod_container(operation)))
+        return error_set(error, "engine-unsupported", 0,
+                         "%s remembers which GPUs it has found, and other pods get other GPUs",
+                         profile_name(profile));
     variables = profile ? (json_t *)(uintptr_t)profile_variables(profile) : NULL;
     lines = text_copy("");
     json_object_foreach(variables, name, value)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What `checkpoint` and `preflight` offer. Users read these texts in the help, the completion and
  * the manual. */
+#include "host/engine/built-in.h"
 #include "programs/snapshotctl/definitions/container-options.h"
 
 static const struct option_definition checkpoint_options[] = {
@@ -62,7 +63,7 @@ static const struct option_definition checkpoint_options[] = {
     {.name = "engine",
      .value = "ENGINE",
      .type = VALUE_CHOICE,
-     .choices = ENGINE_CHOICES,
+     .choices = built_in_choice_list,
      .completion = COMPLETE_CHOICES,
      .help = "Warm this inference engine up first, and test it after each restore",
      .more = "Waits until the engine is ready, warms it up, records its answer to a test request "

@@ -2,6 +2,7 @@
 /* What `checkpoint`, `restore` and `shape` offer for pods of a Kubernetes cluster. Users read these
  * texts in the help, the completion and the manual. */
 #include "base/protocol/vocabulary.h"
+#include "host/engine/built-in.h"
 #include "programs/snapshotctl/command.h"
 
 #define OPTION_NAMESPACE(command)                                                       \
@@ -92,8 +93,8 @@
     }
 #define OPTION_ENGINE(command)                                                                    \
     {                                                                                             \
-        .name = "engine", .value = "ENGINE", .type = VALUE_CHOICE, .choices = ENGINE_CHOICES,     \
-        .completion = COMPLETE_CHOICES,                                                           \
+        .name = "engine", .value = "ENGINE", .type = VALUE_CHOICE,                                \
+        .choices = built_in_choice_list, .completion = COMPLETE_CHOICES,                          \
         .help = "Inference engine in the pod, to warm it up and to test restored pods",           \
         .more = "Sets the annotation nvidia.com/snapshot-engine, and the variables of the "       \
                 "engine's profile. A restored pod is not Ready before its hooks have passed. If " \

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the commands for running workloads offer: run, ps, logs, stop, suspend and resume. Users
  * read these texts in the help, the completion and the manual. */
+#include "host/engine/built-in.h"
 #include "programs/snapshotctl/command.h"
 
 static const struct option_definition run_options[] = {
@@ -72,7 +73,7 @@ static const struct option_definition run_options[] = {
      .value = "ENGINE",
      .type = VALUE_CHOICE,
      .initial = "auto",
-     .choices = ENGINE_CHOICES,
+     .choices = built_in_choice_list,
      .completion = COMPLETE_CHOICES,
      .help = "Set the variables that this inference engine needs for a checkpoint",
      .more = "auto finds the engine by the command line. A note names the variables. Those that "

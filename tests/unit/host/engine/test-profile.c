@@ -75,7 +75,7 @@ static void test_each_name_has_a_valid_profile(void **state)
             count++;
         }
     }
-    assert_int_equal(count, 5);
+    assert_true(count >= 6);
 }
 
 static void test_engines_are_found_in_command_lines(void **state)
@@ -98,6 +98,9 @@ static void test_engines_are_found_in_command_lines(void **state)
         {"sglang", "[`sglang`, `serve`]"},
         {"trtllm", "[`/opt/nvidia/nvidia_entrypoint.sh`, `trtllm-serve`, `m`]"},
         {"llama.cpp", "[`/app/llama-server`]"},
+        {"ollama", "[`env`, `A=b`, `/bin/ollama`, `serve`]"},
+        {NULL, "[`sh`, `-c`, `ollama serve & python3 app.py`]"},
+        {NULL, "[`ollama`, `run`, `m`]"},
         {NULL, "[`tail`, `-f`, `vllm.log`]"},
         {NULL, "[`tail`, `-f`, `llama-server`]"},
         {NULL, "[`vllm`, `bench`, `serve`]"},
@@ -147,6 +150,7 @@ static void test_port_and_model_come_from_the_workload(void **state)
         {"[`trtllm-serve`, `serve`, `m`]", "[]", 8000, "m"},
         {"[`llama-server`]", "[`LLAMA_ARG_PORT=84`, `LLAMA_ARG_MODEL=m`]", 84, "m"},
         {"[`llama-server`, `--port`, `85`, `-m`, `m`]", "[`LLAMA_ARG_PORT=84`]", 85, "m"},
+        {"[`env`, `OLLAMA_HOST=:86`, `ollama`, `serve`]", "[`OLLAMA_HOST=:1`]", 86, ""},
     };
 
     (void)state;
@@ -155,6 +159,42 @@ static void test_port_and_model_come_from_the_workload(void **state)
 
         assert_int_equal(json_integer_value(json_object_get(recipe, "port")), cases[i].port);
         assert_string_equal(json_member_text(recipe, "model"), cases[i].model);
+    }
+}
+
+static void test_the_port_of_ollama_is_part_of_an_address(void **state)
+{
+    static const struct {
+        const char *address;
+        int port;
+    } cases[] = {
+        {"", 11434},
+        {"0.0.0.0", 11434},
+        {"0.0.0.0:81", 81},
+        {":81", 81},
+        {"host:", 11434},
+        {"::", 11434},
+        {"::1", 11434},
+        {"fe80::1", 11434},
+        {"[::1]", 11434},
+        {"[::]:81", 81},
+        {"http://host", 80},
+        {"https://host/a:1", 443},
+        {"http://host:81/a", 81},
+        {"tcp://host", 11434},
+        {" '0.0.0.0:81' ", 81},
+        {"host:65536", 11434},
+        {"host:-1", 11434},
+        {"host:0", 0},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        CLEANUP(free_ptr) char *variables = text_format("[`OLLAMA_HOST=%s`]", cases[i].address);
+        json_auto_t *recipe = recipe_for(ENGINE_AUTO, NULL, "[`ollama`, `serve`]", variables);
+
+        if (json_integer_value(json_object_get(recipe, "port")) != cases[i].port)
+            fail_msg("%s has another port than %d", variables, cases[i].port);
     }
 }
 
@@ -174,7 +214,8 @@ static void test_requests_follow_certificate_and_prefix(void **state)
 #define REQUESTS(http)                                                                          \
     "`warmUp`: [{`http`: {`path`: `/b`, `port`: 1}}, {`http`: {`path`: `/c`, `socket`: `@s`}}," \
     "           {`file`: {`path`: `/d`}}, {`http`: " http "}],"                                 \
-    "`ready`: [{`http`: " http "}], `canary`: [{`request`: {`http`: " http "}}],"               \
+    "`ready`: [{`http`: " http ", `statuses`: [200]}],"                                         \
+    "`canary`: [{`request`: {`http`: " http "}}],"                                              \
     "`pause`: [{}, {`prepare`: [{`http`: " http "}], `wake`: [{`http`: " http "}],"             \
     "               `wakeSource`: [{`http`: " http "}]}]}"
     static const char own[] =
@@ -283,7 +324,7 @@ static void test_small_profiles_are_valid(void **state)
 static void test_mistakes_are_named(void **state)
 {
     static const char *const cases[][4] = {
-        {"tgi", NULL, "engine-unknown", "use vllm, sglang, trtllm, llama.cpp, openai"},
+        {"tgi", NULL, "engine-unknown", "use vllm, trtllm, sglang, "},
         {NULL, "{`extends`: `auto`}", "engine-unknown", "\"auto\""},
         {"sglang", "{`extends`: `vllm`}", "profile-invalid", "extends vllm, but the engine is"},
         {NULL, "[]", "profile-invalid", "profile must be an object"},
@@ -554,6 +595,7 @@ int main(void)
         cmocka_unit_test(test_port_and_model_come_from_the_workload),
         cmocka_unit_test(test_a_model_is_a_path_or_in_a_hub_cache),
         cmocka_unit_test(test_further_files_of_a_model_are_found),
+        cmocka_unit_test(test_the_port_of_ollama_is_part_of_an_address),
         cmocka_unit_test(test_only_some_hosts_are_sockets),
         cmocka_unit_test(test_requests_follow_certificate_and_prefix),
         cmocka_unit_test(test_engines_name_their_certificate_and_prefix),

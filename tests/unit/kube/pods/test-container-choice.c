@@ -38,6 +38,9 @@ static void test_choice(void **state)
         {"{\"image\": \"vllm/vllm-router\"}", GPU, "second"},
         {"{\"image\": \"vllm/vllm-openai\", \"command\": [\"download\"]}", GPU, "second"},
         {"{\"name\": \"istio-proxy\"}", "{}", "second"},
+        /* Ollama is often only a helper. */
+        {"{\"command\": [\"ollama\", \"serve\"]}", ENGINE, "second"},
+        {"{}", "{\"command\": [\"ollama\", \"serve\"]}", "first"},
         /* A workload in first place stays the choice. */
         {GPU, ENGINE, "first"},
         {ENGINE, GPU, "first"},
