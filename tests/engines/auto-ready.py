@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """`snapshotctl run --auto --ready URL` (docs/reference/flag.md, "Other programs")."""
 import json
+import shlex
 import sys
 
 import pytest
-from auto_start import PORT, expect_restored, expect_saved, expect_unsaved, vllm
+from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, vllm
 
 from harness import check, contains, equal, run
 
@@ -69,6 +70,30 @@ def test_an_engine_keeps_its_hooks(machine):
     equal(expect_restored(machine, vllm(), *options), text)
     [snapshot] = machine.must("list")["snapshots"]
     contains(json.dumps(machine.must("inspect", snapshot["id"])), '"vllm"', "/v1/completions")
+
+
+@pytest.mark.long
+def test_an_engine_beside_the_server_gets_no_requests(machine):
+    script = machine.folder / "script"
+    script.write_text(f'{shlex.join(map(str, vllm(port=PORT + 1)))} &\nexec "$@"\n')
+    for expect in expect_saved, expect_restored:
+        equal(expect(machine, ["sh", script, *server("/health")], "--ready", f"{PORT}/health"), 3)
+
+
+@pytest.mark.long
+def test_a_url_with_https(machine):
+    pem = machine.folder / "pem"
+    run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=other", "-keyout", pem, "-out", pem)
+    secure = f"""
+import http.server, ssl
+server = http.server.HTTPServer(("127.0.0.1", {PORT}), http.server.SimpleHTTPRequestHandler)
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain("pem")
+server.socket = context.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
+"""
+    start = Start(machine, [sys.executable, "-ISc", secure], "--ready", f"https://localhost:{PORT}/pem")
+    contains(start.line(), ", and saved ")
 
 
 @pytest.mark.long
