@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The parts of bench/engine for `run --auto`: what its first start costs, and what the second one gains."""
+import dataclasses
 import json
 import os
 import pathlib
@@ -11,12 +12,22 @@ import time
 
 from engine_machine import PORT, QUESTION, START_SECONDS, Bench, await_engine
 
+from harness import stores
+
 WAYS = {"plain": "", "first": ", and saved ", "second": "snapshotctl: restored "}
 
 
-def time_start(bench: Bench, options: list[str], command: list[str], way: str, is_cached: bool) -> float:
+@dataclasses.dataclass
+class Server:
+    command: list[str]
+    options: list[str]  # of `run --auto`
+    route: str
+    member: str  # the part of its answers that has to be the same
+
+
+def time_start(bench: Bench, server: Server, way: str, is_cached: bool) -> float:
     """The seconds to the first answer. The start ends only when its snapshot is complete."""
-    flag = [] if way == "plain" else [bench.settings.snapshotctl, "run", "--auto", *options, "--"]
+    flag = [] if way == "plain" else [bench.settings.snapshotctl, "run", "--auto", *server.options, "--"]
     log = bench.folder / "errors"
     if way == "first":
         shutil.rmtree(bench.folder / "root", ignore_errors=True)
@@ -24,10 +35,10 @@ def time_start(bench: Bench, options: list[str], command: list[str], way: str, i
     if not is_cached:
         pathlib.Path("/proc/sys/vm/drop_caches").write_text("3")
     begin = time.monotonic()
-    with log.open("w") as errors, subprocess.Popen([*flag, *command], env=bench.variables,
+    with log.open("w") as errors, subprocess.Popen([*flag, *server.command], env=bench.variables,
                                                    stdout=subprocess.DEVNULL, stderr=errors) as process:
         try:
-            bench.answers.add(json.dumps(await_engine("POST", "/v1/completions", QUESTION)["choices"]))
+            bench.answers.add(json.dumps(await_engine("POST", server.route, QUESTION)[server.member]))
             seconds = time.monotonic() - begin
         finally:
             process.terminate()
@@ -39,14 +50,14 @@ def time_start(bench: Bench, options: list[str], command: list[str], way: str, i
     return seconds
 
 
-def compare_starts(bench: Bench, options: list[str], command: list[str]) -> None:
-    time_start(bench, options, command, "plain", is_cached=True)  # fills the compile caches
+def compare_starts(bench: Bench, server: Server) -> None:
+    time_start(bench, server, "plain", is_cached=True)  # fills the compile caches
     print(f"{'page cache':12}{'start':8}{'seconds':>8}{'from':>7}{'to':>7}{'ratio to plain':>16}")
     for is_cached in (True, False):
         samples: dict[str, list[float]] = {way: [] for way in WAYS}
         for _ in range(bench.settings.rounds):
             for way in WAYS:
-                samples[way].append(time_start(bench, options, command, way, is_cached))
+                samples[way].append(time_start(bench, server, way, is_cached))
         for way, times in samples.items():
             seconds = statistics.median(times)
             print(f"{'warm' if is_cached else 'empty':12}{way:8}{seconds:8.2f}{min(times):7.2f}{max(times):7.2f}"
@@ -54,10 +65,10 @@ def compare_starts(bench: Bench, options: list[str], command: list[str]) -> None
 
 
 def compare_starts_of_vllm(bench: Bench) -> None:
-    compare_starts(bench, [], bench.command())
+    compare_starts(bench, Server(bench.command(), [], "/v1/completions", "choices"))
 
 
 def compare_starts_of_fastapi(bench: Bench) -> None:
-    server = pathlib.Path(__file__).resolve().parents[1] / "tests/engines/fastapi_app.py"
-    compare_starts(bench, ["--ready", f"http://localhost:{PORT}"],
-                   ["python3.13", "-I", str(server), str(bench.model), str(PORT)])
+    script = pathlib.Path(__file__).resolve().parents[1] / "tests/engines/fastapi_app.py"
+    command = ["python3.13", "-I", str(script), str(stores.runtime("embedder")), str(PORT)]
+    compare_starts(bench, Server(command, ["--ready", f"http://localhost:{PORT}"], "/embed", "embedding"))

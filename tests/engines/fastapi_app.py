@@ -7,21 +7,19 @@ import sys
 import torch
 import uvicorn
 from fastapi import FastAPI
-from transformers import AutoModelForCausalLM, AutoTokenizer
+from transformers import AutoModel, AutoTokenizer
 
 torch.set_num_threads(1)  # threads that spin for each other crawl on a busy machine
 tokenizer = AutoTokenizer.from_pretrained(sys.argv[1])
-model = AutoModelForCausalLM.from_pretrained(sys.argv[1], dtype=torch.float32, use_kernels=False)
+model = AutoModel.from_pretrained(sys.argv[1], use_kernels=False)
 app = FastAPI()
 
 
-@app.post("/v1/completions")
-def complete(question: dict):
-    prompt = tokenizer(question["prompt"], return_tensors="pt")
-    answer = model.generate(**prompt, max_new_tokens=question["max_tokens"], do_sample=False, output_logits=True,
-                            return_dict_in_generate=True)
-    return {"choices": [{"text": tokenizer.decode(answer.sequences[0, prompt.input_ids.shape[1]:]),
-                         "logits": answer.logits[0][0].topk(3).values.tolist()}]}
+@app.post("/embed")
+def embed(question: dict):
+    with torch.inference_mode():
+        tokens = model(**tokenizer(question["prompt"], return_tensors="pt")).last_hidden_state[0]
+    return {"embedding": torch.nn.functional.normalize(tokens.mean(0), dim=0).tolist()}
 
 
 uvicorn.run(app, port=int(sys.argv[2]))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of the manual for one machine, with the real vLLM and SGLang on the processor (cpu/)."""
 import json
+import math
 import os
 import pathlib
 import re
@@ -11,7 +12,7 @@ import tempfile
 import zipfile
 
 import pytest
-from auto_start import PORT, Start, expect_restored, expect_saved, flip_memory
+from auto_start import PORT, Start, expect_restored, expect_saved, flip_memory, request
 from switcher import switch_under_load, use_programs_of_build
 
 from harness import check, contains, equal, hub, manual, read, run, safetensors, stores, wait_until
@@ -126,17 +127,19 @@ def test_the_page_of_the_flag(machine, monkeypatch):
 
 
 def test_fastapi_with_a_url(machine):
-    runtime = stores.runtime("vllm")  # for its FastAPI, transformers and model
-    command = [runtime / "bin/python3.13", "-I", SOURCE / "tests/engines/fastapi_app.py", runtime / "model", PORT]
+    python = stores.runtime("vllm") / "bin/python3.13"  # it has FastAPI and transformers
+    command = [python, "-I", SOURCE / "tests/engines/fastapi_app.py", stores.runtime("embedder"), PORT]
     machine.timeout = 600
     answers = []
     for way in "and saved", "restored auto-":
         start = Start(machine, command, "--ready", f"http://localhost:{PORT}")
         contains(start.line(), way)
-        answers.append(completion(PORT))
+        answers.append([json.loads(request("/embed", {"prompt": word})[1])["embedding"]
+                        for word in ("cat", "kitten", "invoice")])
         start.stop()
-    equal(answers[0][0]["text"], " Paris.")
-    equal(answers[1], answers[0], "the text and the logits of the copy")
+    equal(answers[1], answers[0], "the embeddings of the copy")
+    cat, kitten, invoice = answers[1]
+    check(math.dist(cat, kitten) < math.dist(cat, invoice), "expected a cat to be more like a kitten than an invoice")
 
 
 def test_vllm_with_the_flag(machine):
