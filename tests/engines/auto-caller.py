@@ -11,7 +11,8 @@ import subprocess
 import sys
 
 import pytest
-from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, serve_once, vllm
+from auto_start import (PORT, Start, await_stopped_attempt, expect_restored, expect_saved, expect_unsaved, request,
+                        running, serve_once, vllm)
 
 from harness import (SOURCE, alive, check, children, contains, equal, namespaces, program, read, run, stores, tree,
                      wait_until)
@@ -47,7 +48,6 @@ class Server(http.server.ThreadingHTTPServer):
 
 warm = threading.Event()
 signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-signal.signal(signal.SIGUSR1, lambda *_: print("signal", flush=True))
 server = Server(("::", int(sys.argv[1])), Handler)
 threading.Thread(target=server.serve_forever, daemon=True).start()
 for host in ("127.0.0.1", "[::1]"):
@@ -97,22 +97,13 @@ def answer_once(machine, way, answer, *options, **more):
     return start.line(), value
 
 
-def await_stopped_attempt(start):
-    """Returns the child that a fault point has stopped."""
-    return start.wait_for(lambda: next((pid for pid in children(start.process.pid)
-                                        if ") T " in read(f"/proc/{pid}/stat")), None), "a stopped child")
-
-
-def test_output_signals_and_status_are_those_of_the_program(machine):
+def test_another_user_can_open_a_pipe_by_its_name(machine):
     for way in (", and saved ", "restored auto-"):
-        start = start_server(machine, way, "--user", "nobody")
+        start = start_server(machine, way, "--user", "nobody", stdout=subprocess.PIPE)
         equal(request("/print")[0], 200)
-        start.process.send_signal(signal.SIGUSR1)
-        start.wait_for(lambda start=start: read(start.output) == "to output\nsignal\n", "its output")
         request("/exit")
-        equal(start.process.wait(), 7)
+        equal((start.process.communicate()[0], start.process.wait()), (b"to output\n", 7))
         equal(read(start.errors).splitlines()[1:], ["to errors"])
-    equal(start_server(machine, "restored auto-", "--user", "nobody").stop(), -signal.SIGTERM)
 
 
 def test_a_slow_reader_gets_all_and_a_lost_one_ends_the_program(machine):
@@ -138,7 +129,7 @@ def test_the_port_is_closed_until_the_program_is_saved_or_checked(machine):
     with socket.create_server(("127.0.0.2", PORT)):
         for fault in ("hooks-warm", "hooks-copy-awake"):
             start = Start(machine, vllm(), variables={"STASIS_FAULT": f"{fault}:stop"})
-            attempt = await_stopped_attempt(start)
+            attempt = await_stopped_attempt(start.process)
             contains(run("ss", "-Hltn", f"sport = {PORT}").stdout, f"127.0.0.1:{PORT}")
             equal(request("/health"), None, f"the answer at {fault}")
             socket.create_connection(("127.0.0.2", PORT)).close()  # another program
@@ -276,7 +267,7 @@ def test_sigterm_ends_a_start_at_any_stage(machine):
     (machine.folder / "loading").unlink()
 
     start = Start(machine, command, variables={"STASIS_FAULT": "capture-publish:stop"})
-    attempt = await_stopped_attempt(start)
+    attempt = await_stopped_attempt(start.process)
     start.text()
     start.process.terminate()
     wait_until(lambda: not running(machine), "the end of the program")
@@ -285,7 +276,7 @@ def test_sigterm_ends_a_start_at_any_stage(machine):
     contains(start.line(), ", and saved ")
 
     start = Start(machine, command, variables={"STASIS_FAULT": "restore-restored:stop"})
-    attempt = await_stopped_attempt(start)
+    attempt = await_stopped_attempt(start.process)
     start.process.terminate()
     wait_until(lambda: "ShdPnd:\t0000000000004000" in read(f"/proc/{attempt}/status"), "SIGTERM for the restore")
     os.kill(attempt, signal.SIGCONT)
@@ -406,7 +397,7 @@ def test_a_job_that_ends_during_its_save_runs_once(machine):
     (machine.folder / "profile.yaml").write_text(f"ready: [{{file: {{path: {machine.folder}/loaded}}}}]")
     start = Start(machine, ["sh", "-c", ": >loaded; until [ -e go ]; do sleep 0.01; done; echo result"],
                   "--profile", "profile.yaml", variables={"STASIS_FAULT": "hooks-prepared:stop"})
-    attempt = await_stopped_attempt(start)
+    attempt = await_stopped_attempt(start.process)
     (machine.folder / "go").touch()
     wait_until(lambda: not running(machine), "the end of the job")
     os.kill(attempt, signal.SIGCONT)

@@ -54,10 +54,14 @@ def test_another_start_has_a_snapshot_of_its_own(machine, part, arguments, optio
     expect_restored(machine, first, *same)
 
 
-@pytest.mark.parametrize("setting", ["umask 077", "ulimit -Sn 999"])
+SETTINGS = {"umask 077": "umask, nice value or limits", "ulimit -Sn 999": "umask, nice value or limits",
+            "chrt -b -p 0 $$": "the scheduling policy"}
+
+
+@pytest.mark.parametrize("setting", SETTINGS)
 def test_a_copy_would_lack_a_new_setting(machine, setting):
     expect_saved(machine, vllm())
-    expect_saved(machine, vllm(), before=["sh", "-c", f'{setting}; exec "$@"', "sh"], why="umask, nice value or limits")
+    expect_saved(machine, vllm(), before=["sh", "-c", f'{setting}; exec "$@"', "sh"], why=SETTINGS[setting])
 
 
 def test_a_link_to_another_release_is_another_program(machine):

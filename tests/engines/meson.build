@@ -20,6 +20,7 @@ suites += {
   'engines/auto-gpus': {},
   'engines/auto-notify': {'long': true},
   'engines/auto-ready': {'long': true},
+  'engines/auto-plain': {'long': true},
   'engines/auto-user': {},
   'engines/differential': {'long': true, 'slow': true},
   'engines/doctor-report': {},

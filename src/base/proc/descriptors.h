@@ -34,7 +34,8 @@ enum descriptor_kind {
     DESCRIPTOR_BPF,
     DESCRIPTOR_KVM,
     DESCRIPTOR_DMABUF,
-    DESCRIPTOR_OTHER, /* see `target` for the kernel's name */
+    DESCRIPTOR_OUTPUT, /* only after outputs_mark() */
+    DESCRIPTOR_OTHER,  /* see `target` for the kernel's name */
 };
 
 struct descriptor {

@@ -166,6 +166,8 @@ static int parse_status_line(char *line, struct process *process)
         (void)parse_number(value, 16, &process->capabilities);
     else if ((value = parse_value(line, "SigPnd")) || (value = parse_value(line, "ShdPnd")))
         process->pending |= parse_signal_mask(value);
+    else if ((value = parse_value(line, "SigCgt")) || (value = parse_value(line, "SigIgn")))
+        process->handled |= parse_signal_mask(value);
     else if ((value = parse_value(line, "Seccomp")))
         process->seccomp = (int)parse_leading_number(value);
     else if ((value = parse_value(line, "VmRSS")))

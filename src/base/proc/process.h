@@ -34,6 +34,7 @@ struct process {
     gid_t gid;
     uint64_t capabilities; /* effective */
     uint64_t pending; /* pending signals of it and its main thread; the lowest bit is signal 1 */
+    uint64_t handled; /* the same for those that it catches or ignores */
     int seccomp;      /* SECCOMP_MODE_...: 0 none, 1 strict, 2 filter */
     uint64_t rss_bytes, rss_anonymous_bytes, rss_shared_bytes, swap_bytes, hugetlb_bytes;
     char comm[64];

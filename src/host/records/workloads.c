@@ -314,6 +314,23 @@ char *workload_free_name(const char *state, const char *stem, const struct workl
     return name;
 }
 
+/* Returns NULL if there are none. */
+static json_t *outputs_to_json(const struct outputs *outputs)
+{
+    if (outputs->output.inode == 0)
+        return NULL;
+    return json_build("[iIiI]", outputs->output.mount, (json_int_t)outputs->output.inode,
+                      outputs->errors.mount, (json_int_t)outputs->errors.inode);
+}
+
+static struct outputs outputs_from_json(const json_t *numbers)
+{
+    return (struct outputs){{(int)json_integer_value(json_array_get(numbers, 0)),
+                             (uint64_t)json_integer_value(json_array_get(numbers, 1))},
+                            {(int)json_integer_value(json_array_get(numbers, 2)),
+                             (uint64_t)json_integer_value(json_array_get(numbers, 3))}};
+}
+
 int workload_save(int directory, const struct workload *workload, struct error *error)
 {
     uint64_t root_start =
@@ -324,7 +341,7 @@ int workload_save(int directory, const struct workload *workload, struct error *
      * soon be that of another process. The record calls the supervisor "keeper", so that other
      * versions can read it. */
     json_auto_t *record = json_build(
-        "{ss si si si si si sI sI sI ss sO* ss* ss* ss* ss* sI ss* ss* sb sO*}", "name",
+        "{ss si si si si si sI sI sI ss sO* ss* ss* ss* ss* sI ss* ss* sb sO* so*}", "name",
         workload->name, "keeper", (int)workload->supervisor, "root",
         root_start ? (int)workload->root : -1, "main", main_start ? (int)workload->main : -1,
         "root_inner", (int)workload->root_inner, "main_inner", (int)workload->main_inner,
@@ -334,7 +351,8 @@ int workload_save(int directory, const struct workload *workload, struct error *
         "started", workload->started, "snapshot", workload->snapshot, "saved", workload->saved,
         "saved_in", workload->saved_in, "saved_in_inode", (json_int_t)workload->saved_in_inode,
         "firewall", workload->firewall, "stdio", workload->stdio, "private_shm",
-        (int)workload->private_shm, WORKLOAD_CREATED_FILES, workload->created_files);
+        (int)workload->private_shm, WORKLOAD_CREATED_FILES, workload->created_files, "outputs",
+        outputs_to_json(&workload->outputs));
     CLEANUP(free_ptr) char *text = record ? json_dumps(record, JSON_INDENT(1)) : NULL;
     int r;
 
@@ -424,6 +442,7 @@ int workload_load(const char *state, const char *name, struct workload *ret_work
         .created_files = json_incref(json_object_get(record, WORKLOAD_CREATED_FILES)),
         .firewall = copy_json_string(record, "firewall"),
         .stdio = copy_json_string(record, "stdio"),
+        .outputs = outputs_from_json(json_object_get(record, "outputs")),
         .private_shm = json_is_true(json_object_get(record, "private_shm")),
     };
     if (!json_object_get(record, "root_start"))

@@ -17,6 +17,7 @@
 #include <sys/types.h>
 
 #include "base/basic/error.h"
+#include "base/proc/outputs.h"
 
 enum workload_mode {
     WORKLOAD_OWN_PIDS,  /* in its own pid and mount namespaces */
@@ -44,7 +45,8 @@ struct workload {
     uint64_t saved_in_inode; /* of the store's directory; 0: unknown, or it has no directory */
     char *firewall; /* it blocks the connections until a restore (base/proc/firewall.h), or NULL */
     char *stdio;    /* "log", "pty" or "inherit" */
-    json_t *created_files; /* WORKLOAD_CREATED_FILES of its snapshot, or NULL */
+    struct outputs outputs; /* those that it shares with its owner */
+    json_t *created_files;  /* WORKLOAD_CREATED_FILES of its snapshot, or NULL */
     bool private_shm;
 };
 

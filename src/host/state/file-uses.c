@@ -36,11 +36,12 @@ static void add_mapped_files(json_t *uses, pid_t pid)
     }
 }
 
-static void add_open_files(json_t *uses, pid_t pid)
+static void add_open_files(json_t *uses, pid_t pid, const struct outputs *outputs)
 {
     CLEANUP(descriptor_table_done) struct descriptor_table table = DESCRIPTOR_TABLE_INIT;
 
     (void)descriptor_table_read(pid, &table, NULL);
+    outputs_mark(outputs, &table);
     for (size_t i = 0; i < table.count; i++) {
         const struct descriptor *file = &table.descriptors[i];
 
@@ -52,13 +53,13 @@ static void add_open_files(json_t *uses, pid_t pid)
     }
 }
 
-json_t *file_uses_read(const struct process_tree *tree)
+json_t *file_uses_read(const struct process_tree *tree, const struct outputs *outputs)
 {
     json_t *uses = json_object();
 
     for (size_t i = 0; i < tree->count; i++) {
         add_mapped_files(uses, tree->processes[i].pid);
-        add_open_files(uses, tree->processes[i].pid);
+        add_open_files(uses, tree->processes[i].pid, outputs);
     }
     return uses;
 }

@@ -5,6 +5,7 @@
 
 #include <jansson.h>
 
+#include "base/proc/outputs.h"
 #include "base/proc/tree.h"
 
 enum file_use {
@@ -18,9 +19,9 @@ enum file_use {
     FILE_USE_KERNEL = 1 << 7, /* only from compiled_kernels_mark() */
 };
 
-/* Returns a new object that has the uses for each path, without deleted files. A Python server has
- * a thousand mapped files, so each process is read once and not for each file. */
-json_t *file_uses_read(const struct process_tree *tree);
+/* Returns a new object that has the uses for each path, without deleted files and `outputs`. A
+ * Python server has a thousand mapped files, so each process is read once and not for each file. */
+json_t *file_uses_read(const struct process_tree *tree, const struct outputs *outputs);
 
 /* Returns the uses of a path, or 0. */
 unsigned file_uses_find(const json_t *uses, const char *path);

@@ -108,7 +108,7 @@ int main(int argc, char **argv)
     /* SIGCHLD reports only our own children; others (has_other_processes()) have to be polled. */
     const struct timespec poll_interval = {.tv_sec = 1};
     int error_fd, status = 0;
-    sigset_t waited;
+    sigset_t waited, all;
     pid_t command;
 
     if (argc < 3)
@@ -121,7 +121,9 @@ int main(int argc, char **argv)
     (void)sigaddset(&waited, SIGCHLD);
     for (int i = 0; i < FORWARDED; i++)
         (void)sigaddset(&waited, forwarded[i]);
-    (void)sigprocmask(SIG_BLOCK, &waited, NULL);
+    /* systemd, for example, may send any signal to all processes of a service. */
+    (void)sigfillset(&all);
+    (void)sigprocmask(SIG_BLOCK, &all, NULL);
 
     command = fork();
     if (command < 0)

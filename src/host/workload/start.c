@@ -78,8 +78,8 @@ static int set_up_stdio(const struct supervisor_stdio *stdio)
 
     if (stdio->kind == STDIO_INHERIT)
         return reopen_stdio();
-    if (dup2(input, 0) < 0 || dup2(stdio->pipe >= 0 ? stdio->pipe : output, 1) < 0 ||
-        dup2(stdio->pipe >= 0 ? stdio->error_pipe : output, 2) < 0)
+    if (dup2(input, 0) < 0 || dup2(stdio->output >= 0 ? stdio->output : output, 1) < 0 ||
+        dup2(stdio->output >= 0 ? stdio->errors : output, 2) < 0)
         return -errno;
     return 0;
 }
@@ -155,7 +155,8 @@ static int prepare_command(const struct workload_request *request,
     r = request->allow_io_uring ? 0 : disable_io_uring();
     if (r < 0)
         return r;
-    for (int number = 1; number < NSIG; number++) /* also resets signals that our caller ignores */
+    /* This also resets signals that our caller ignores. */
+    for (int number = 1; !request->owner && number < NSIG; number++)
         (void)signal(number, SIG_DFL);
     *step = START_USER;
     r = request->user ? become_user(request->user, stdio) : 0;
@@ -520,6 +521,7 @@ int workload_start(const struct workload_request *request, struct workload *ret_
         .mode = request->mode,
         .command = workload_command_json(request->command),
         .stdio = text_copy(stdio_name(request->owner ? STDIO_INHERIT : request->stdio)),
+        .outputs = request->owner ? request->owner->files : OUTPUTS_NONE,
         .private_shm = request->private_shm,
     };
     struct command command = {.request = request, .mask = umask(SUPERVISOR_UMASK)};

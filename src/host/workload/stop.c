@@ -39,18 +39,26 @@ static bool has_ended_within(int supervisor, unsigned timeout_msec)
     return fd_wait(supervisor, POLLIN, timeout_msec < INT_MAX ? (int)timeout_msec : INT_MAX) == 0;
 }
 
-void workload_signal_all(const struct workload *workload, int number)
+/* Spares one process and one group, unless they are 0. */
+static void signal_processes(const struct workload *workload, int number, pid_t spared,
+                             pid_t spared_group)
 {
     struct process_tree tree = PROCESS_TREE_INIT;
 
     if (process_tree_read(workload->supervisor, &tree, NULL) < 0)
         return;
     for (size_t i = tree.count; i-- > 1;) {
-        /* The root process would pass the signal on to all others, and ends after them. */
-        if (number == SIGKILL || tree.processes[i].pid != workload->root)
-            (void)kill(tree.processes[i].pid, number);
+        const struct process *process = &tree.processes[i];
+
+        if (process->pid != spared && (spared_group == 0 || process->pgid != spared_group))
+            (void)kill(process->pid, number);
     }
     process_tree_done(&tree);
+}
+
+void workload_signal_all(const struct workload *workload, int number, pid_t spared_group)
+{
+    signal_processes(workload, number, workload->root, spared_group);
 }
 
 /* Asks the workload to end. If the command has ended, the root process forwards the signal to the
@@ -60,14 +68,14 @@ static void request_end(const struct workload *workload)
     if ((workload->main > 0 && kill(workload->main, SIGTERM) == 0) ||
         (workload->root > 0 && kill(workload->root, SIGTERM) == 0))
         return;
-    workload_signal_all(workload, SIGTERM);
+    workload_signal_all(workload, SIGTERM, 0);
 }
 
 /* Repeats the kill, because a process may fork between the scan and the signal. */
 static bool kill_until_ended(int supervisor, const struct workload *workload)
 {
     for (unsigned waited = 0; waited < KILL_TIMEOUT_MSEC; waited += KILL_STEP_MSEC) {
-        workload_signal_all(workload, SIGKILL);
+        signal_processes(workload, SIGKILL, 0, 0);
         if (has_ended_within(supervisor, KILL_STEP_MSEC))
             return true;
     }
@@ -90,7 +98,7 @@ static bool end_politely(int supervisor, const struct workload *workload, unsign
     if (main >= 0 && !has_ended_within(main, timeout_msec))
         return false;
     if (main >= 0 && !has_ended_within(supervisor, timeout_msec / 2))
-        workload_signal_all(workload, SIGTERM);
+        workload_signal_all(workload, SIGTERM, 0);
     passed = (clock_now_usec() - begun) / 1000;
     return has_ended_within(supervisor,
                             passed < timeout_msec ? timeout_msec - (unsigned)passed : 0);

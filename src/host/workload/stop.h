@@ -12,6 +12,7 @@ int workload_stop(const char *state, const char *name, unsigned timeout_msec, st
 /* Waits up to ten seconds for each workload whose supervisor is exiting, and so kills it. */
 void workloads_await_ending(const char *state);
 
-/* Sends a signal to all processes of a running workload except the supervisor. That adopts orphans,
- * waits for the last process and records how the workload ended. */
-void workload_signal_all(const struct workload *workload, int number);
+/* Sends a signal to all processes of a running workload except the supervisor and the root
+ * process, which end after the others, with the status of the command. `spared_group`: a process
+ * group that does not get it either, or 0. */
+void workload_signal_all(const struct workload *workload, int number, pid_t spared_group);

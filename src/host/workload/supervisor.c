@@ -77,19 +77,19 @@ static int prepare_stdio(const struct supervisor_plan *plan, struct supervisor_s
     int pair[2];
     const char *path = plan->mode == WORKLOAD_OWN_PIDS ? SUPERVISOR_LOG : plan->log_path;
 
-    *stdio = (struct supervisor_stdio){
-        .kind = plan->stdio, .terminal = -1, .pipe = -1, .error_pipe = -1};
+    *stdio =
+        (struct supervisor_stdio){.kind = plan->stdio, .terminal = -1, .output = -1, .errors = -1};
     stdio->log = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY, 0600);
     if (stdio->log < 0)
         return error_set(error, "namespace-setup", errno, "Can't open the log %s", path);
     if (plan->owner) {
-        stdio->pipe = plan->owner->output;
-        stdio->error_pipe = plan->owner->errors;
+        stdio->output = plan->owner->output;
+        stdio->errors = plan->owner->errors;
     } else if (plan->needs_pipe) {
         if (pipe2(pair, O_CLOEXEC) < 0)
             return error_set(error, "namespace-setup", errno, "Can't create a pipe");
         loop->pipe = pair[0];
-        stdio->pipe = stdio->error_pipe = pair[1];
+        stdio->output = stdio->errors = pair[1];
     }
     if (plan->stdio == STDIO_PTY)
         return open_terminal(plan->terminal, &loop->master, &stdio->terminal, error);
@@ -115,7 +115,7 @@ static void close_other_fds(const struct supervisor_loop *loop)
 static int begin_workload(const struct supervisor_plan *plan, struct supervisor_loop *loop,
                           struct error *error)
 {
-    struct supervisor_stdio stdio = {.log = -1, .terminal = -1, .pipe = -1};
+    struct supervisor_stdio stdio = {.log = -1, .terminal = -1, .output = -1};
     struct supervisor_begun begun = {.root = -1, .main = -1};
     int r = supervisor_prepare_namespaces(plan, error);
 
@@ -127,7 +127,7 @@ static int begin_workload(const struct supervisor_plan *plan, struct supervisor_
         r = plan->begin(&stdio, plan->context, &begun, error);
     /* The child has its own copies. With these open, the output would never reach its end. */
     close_fd(&stdio.terminal);
-    close_fd(&stdio.pipe);
+    close_fd(&stdio.output);
     loop->log = stdio.log;
     if (r < 0)
         return r;

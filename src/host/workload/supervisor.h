@@ -31,16 +31,17 @@ struct supervisor_stdio {
     enum stdio_kind kind;
     int log;      /* open for appending, in the workload's mount namespace */
     int terminal; /* STDIO_PTY: the workload's side of the terminal; else -1 */
-    /* Writing ends of pipes for standard output and standard error: those of the owner, or else
-     * one that is relayed to the log. -1: not requested. */
-    int pipe, error_pipe;
+    /* Standard output and standard error: those of the owner, or else a pipe that is relayed to the
+     * log. -1: not requested. */
+    int output, errors;
 };
 
-/* A process that stands in for the workload: it reads the output, and the workload is killed when
- * it ends. Only WORKLOAD_OWN_PIDS. */
+/* A process that stands in for the workload: the workload has its output and its ignored signals,
+ * and is killed when it ends. Only WORKLOAD_OWN_PIDS. */
 struct supervisor_owner {
-    int process;        /* pidfd */
-    int output, errors; /* writing ends of two pipes */
+    int process;          /* pidfd */
+    int output, errors;   /* copies of its standard descriptors */
+    struct outputs files; /* of these */
 };
 
 /* The first processes of a workload, with pids as in its own pid namespace; -1: not known yet. */

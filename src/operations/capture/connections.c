@@ -23,6 +23,7 @@
 #include "base/proc/sockets.h"
 #include "base/proc/terminals.h"
 #include "data/format/manifest.h"
+#include "host/criu/images/outputs.h"
 #include "operations/capture/source.h"
 
 enum { TERMINALS_MAXIMUM = 1 << 10 };
@@ -54,7 +55,9 @@ struct open_files {
     size_t terminal_count;
     /* /dev/tty, which stands for the controlling terminal of each process that has it open */
     struct descriptor controlling;
-    dev_t controlled;                /* that terminal; 0: they have different ones */
+    dev_t controlled; /* that terminal; 0: they have different ones */
+    /* a descriptor of each of the source's outputs, at the index of its stream, or zeros */
+    struct descriptor outputs[STDERR_FILENO + 1];
     bool masters[TERMINALS_MAXIMUM]; /* terminals whose master is open in the tree */
 };
 
@@ -173,8 +176,18 @@ static int add_descriptors(const struct capture_source *source, size_t index,
         error_move(error, &failure);
         return r;
     }
-    for (size_t i = 0; r == 0 && i < table.count; i++)
-        r = add_descriptor(files, process, &table.descriptors[i], error);
+    for (size_t i = 0; r == 0 && i < table.count; i++) {
+        const struct descriptor *descriptor = &table.descriptors[i];
+        const int stream =
+            source->workload ? outputs_find(&source->workload->outputs, descriptor) : -1;
+
+        if (stream < 0) {
+            r = add_descriptor(files, process, descriptor, error);
+            continue;
+        }
+        files->outputs[stream] = *descriptor;
+        files->outputs[stream].target = NULL;
+    }
     return r;
 }
 
@@ -300,6 +313,38 @@ static int find_external_files(const struct open_files *files, struct connection
                                                     .terminal = true,
                                                     .terminal_number = number,
                                                     .writes = true},
+                             error);
+    }
+    return r;
+}
+
+/* Returns the name by which CRIU learns that it must not look for the file or for its other end. */
+static char *output_dump_key(const struct descriptor *output)
+{
+    if (output->kind == DESCRIPTOR_TERMINAL)
+        return terminal_key(output);
+    if (output->kind == DESCRIPTOR_SOCKET)
+        return text_format("unix[%" PRIu64 "]", output->inode);
+    return text_format("file[%x:%" PRIx64 "]", (unsigned)output->mount, output->inode);
+}
+
+static int add_outputs(const struct open_files *files, struct connections *connections,
+                       struct error *error)
+{
+    int r = 0;
+
+    for (int stream = STDOUT_FILENO; r == 0 && stream <= STDERR_FILENO; stream++) {
+        const struct descriptor *output = &files->outputs[stream];
+
+        if (output->inode != 0)
+            r = add_external(connections,
+                             (struct external_file){
+                                 .stdio = stream,
+                                 .key = text_copy(criu_output_key(stream)),
+                                 .dump_key = output_dump_key(output),
+                                 .socket = output->kind == DESCRIPTOR_SOCKET ? output->inode : 0,
+                                 .is_output = true,
+                                 .writes = true},
                              error);
     }
     return r;
@@ -439,6 +484,7 @@ static int find_socket_connections(pid_t root, const struct open_files *files,
                 (struct external_file){.stdio = -1,
                                        .key = socket_key(inode),
                                        .dump_key = text_format("unix[%" PRIu64 "]", inode),
+                                       .socket = inode,
                                        .writes = true},
                 error);
     }
@@ -449,7 +495,8 @@ int connections_read(const struct capture_source *source, struct connections *re
                      struct error *error)
 {
     CLEANUP(open_files_done) struct open_files files = {0};
-    struct connections connections = {0};
+    struct connections connections = {.outputs = source->workload ? source->workload->outputs
+                                                                  : OUTPUTS_NONE};
     int r = 0;
 
     assert(source->tree.count > 0);
@@ -461,6 +508,8 @@ int connections_read(const struct capture_source *source, struct connections *re
         r = find_shared_pipes(source, &files, error);
     if (r == 0)
         r = find_external_files(&files, &connections, error);
+    if (r == 0)
+        r = add_outputs(&files, &connections, error);
     if (r == 0) {
         find_stdio(capture_source_main(source)->pid, &connections);
         r = add_controlling_terminal(&files, &connections, error);
@@ -498,10 +547,8 @@ int connections_check_terminals(const struct capture_source *source, struct erro
 
 bool connections_replace_socket(const struct connections *connections, uint64_t inode)
 {
-    CLEANUP(free_ptr) char *key = socket_key(inode);
-
     for (size_t i = 0; i < connections->file_count; i++) {
-        if (text_equal(connections->files[i].key, key))
+        if (connections->files[i].socket == inode)
             return true;
     }
     return false;

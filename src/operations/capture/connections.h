@@ -8,14 +8,17 @@
 #include <stdint.h>
 
 #include "base/basic/error.h"
+#include "base/proc/outputs.h"
 
 struct capture_source;
 
 /* A file whose other end is open outside the tree. CRIU calls it an external file. A restore
  * replaces it. */
 struct external_file {
-    char *key;      /* CRIU's name for it: "tty[…]", "pipe:[…]", "socket:[…]" */
-    char *dump_key; /* its name while it is saved, "unix[…]"; NULL: the same */
+    char *key;       /* CRIU's name for it: "tty[…]", "pipe:[…]", "socket:[…]", "stdout" */
+    char *dump_key;  /* its name while it is saved, "unix[…]"; NULL: the same */
+    uint64_t socket; /* its inode; 0: it is no socket */
+    bool is_output;  /* one of `outputs` */
     bool terminal;
     long terminal_number; /* N of /dev/pts/N */
     bool writes;          /* the tree writes to it */
@@ -26,6 +29,7 @@ struct external_file {
 struct connections {
     struct external_file *files;
     size_t file_count;
+    struct outputs outputs; /* those of a workload's owner */
     /* addresses that the tree listens on: [{"tcp": "127.0.0.1:80"}, {"unix": "/path"}]; NULL:
      * none */
     json_t *names;

@@ -228,7 +228,7 @@ void capture_find_created_files(struct capture *capture)
     root = open_root_of(capture->source.namespace_pid);
     if (root < 0)
         return;
-    uses = file_uses_read(&capture->source.tree);
+    uses = file_uses_read(&capture->source.tree, &capture->source.connections.outputs);
     compiled_kernels_mark(uses, &capture->source.tree, root);
     find_created_files(capture, root, uses, false);
     warn_of_own_files(&capture->created);

@@ -94,8 +94,9 @@ static json_t *describe_external_files(const struct connections *connections)
 
         (void)json_array_append_new(list,
                                     json_build("{ss ss sb si}", "key", file->key, "kind",
-                                               file->terminal   ? "terminal"
-                                               : file->dump_key ? "socket"
+                                               file->is_output  ? "output"
+                                               : file->terminal ? "terminal"
+                                               : file->socket   ? "socket"
                                                                 : "pipe",
                                                "writes", (int)file->writes, "stdio", file->stdio));
     }

@@ -56,7 +56,7 @@ static int add_early_file(struct capture_digests *digests,
 static int read_early_files(struct capture *capture, struct error *error)
 {
     struct capture_digests *digests = &capture->digests;
-    json_auto_t *uses = file_uses_read(&capture->source.tree);
+    json_auto_t *uses = file_uses_read(&capture->source.tree, &capture->source.connections.outputs);
     const struct file_identities_request request =
         capture_describe_files(capture, digests->root, uses);
     int r = 0;

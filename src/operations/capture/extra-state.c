@@ -19,6 +19,7 @@
 #include "host/state/shared-memory.h"
 #include "host/workload/supervisor.h"
 #include "operations/capture/container.h"
+#include "operations/capture/outputs.h"
 
 enum { CRIU_KNOWS_WIPED_MEMORY = 40200 };
 
@@ -155,6 +156,8 @@ int capture_save_extra_state(struct capture *capture, struct error *error)
     r = check_fatal_signal(capture, error);
     if (r == 0)
         r = connections_check_terminals(&capture->source, error);
+    if (r == 0)
+        r = capture_replace_outputs(&capture->source, capture->snapshot.images, error);
     if (r < 0)
         return r;
     /* CRIU 4.2 saves some timers wrongly, and can't restore some daemons and terminals. Correct the

@@ -164,7 +164,7 @@ int capture_save_files(struct capture *capture, struct error *error)
         r = capture_container_save(capture, files, request.count, error);
     }
     if (r == 0) {
-        uses = file_uses_read(&source->tree);
+        uses = file_uses_read(&source->tree, &source->connections.outputs);
         compiled_kernels_mark(uses, &source->tree, root);
         save_kinds_of_state(capture, root, uses, files, request.count);
         r = capture_save_created_files(capture, root, uses, error);

@@ -155,7 +155,7 @@ int capture_reads_take(struct capture *capture, const struct file_opener *opener
                                       json_boolean(check.verdicts[i] == READ_CHANGED));
     }
     capture->reads.files = index_by_real_path(list);
-    uses = file_uses_read(&capture->source.tree);
+    uses = file_uses_read(&capture->source.tree, &capture->source.connections.outputs);
     if (json_object_get(record, "paths")) {
         capture->reads.start = json_incref(record);
         capture->reads.paths = index_by_real_path(json_object_get(record, "paths"));

@@ -55,16 +55,12 @@ static bool is_tcp_to_service(const struct chosen_sockets *sockets,
 
 /* Returns the name of the service, or NULL. The end that a listener has accepted has its name. */
 static const char *find_unix_service(const struct chosen_sockets *sockets,
-                                     const struct capture_source *source,
                                      const struct socket_entry *entry)
 {
     const struct socket_entry *peer =
         entry->peer ? socket_table_find(&sockets->table, entry->peer) : NULL;
 
-    if (!peer || tree_has_socket(sockets, peer->inode) ||
-        connections_replace_socket(&source->connections, entry->inode))
-        return NULL;
-    return peer->name;
+    return !peer || tree_has_socket(sockets, peer->inode) ? NULL : peer->name;
 }
 
 static int refuse_connection(const struct capture_source *source, pid_t owner,
@@ -108,10 +104,10 @@ int capture_check_services(const struct capture_request *request,
         const struct socket_entry *entry = chosen_socket_at(&sockets, i);
         const char *unix_name = NULL;
 
-        if (!sockets.owners[i])
+        if (!sockets.owners[i] || connections_replace_socket(&source->connections, entry->inode))
             continue;
         if (entry->family == AF_UNIX)
-            unix_name = find_unix_service(&sockets, source, entry);
+            unix_name = find_unix_service(&sockets, entry);
         if (unix_name || (entry->family != AF_UNIX && is_tcp_to_service(&sockets, entry) &&
                           !hub_connection_is_idle(&target, entry)))
             r = refuse_connection(source, sockets.owners[i], entry, unix_name, error);

@@ -26,7 +26,7 @@ static int *open_replacements(const struct description *saved, const struct supe
         else if (!replacement->writes)
             fds[i] = null;
         else
-            fds[i] = replacement->stdio == STDERR_FILENO ? stdio->error_pipe : stdio->pipe;
+            fds[i] = replacement->stdio == STDERR_FILENO ? stdio->errors : stdio->output;
     }
     return fds;
 }

@@ -56,6 +56,7 @@ static int read_authority_of_user(struct tree_restore *restore, struct error *er
     if (r < 0)
         return r;
     authority->root = restore->machine;
+    authority->owner = restore->request->owner;
     authority->credentials = credentials_copy(&start->user->credentials);
     authority->credentials.no_new_privileges = own.no_new_privileges;
     /* CRIU can't give a copy a larger one than it has. */

@@ -412,7 +412,8 @@ static int find_restored_tree(struct restore *common, pid_t *ret_pid, pid_t *ret
 static void describe_restored_workload(struct tree_restore *restore)
 {
     const struct description *saved = restore->common.saved;
-    const enum stdio_kind output = restore->request->owner ? STDIO_INHERIT : STDIO_LOG;
+    const struct supervisor_owner *owner = restore->request->owner;
+    const enum stdio_kind output = owner ? STDIO_INHERIT : STDIO_LOG;
 
     restore->workload = (struct workload){
         .name = text_copy(restore->name),
@@ -420,6 +421,7 @@ static void describe_restored_workload(struct tree_restore *restore)
         .command = json_incref((json_t *)(uintptr_t)saved->command),
         .snapshot = text_copy(restore->common.reference),
         .stdio = text_copy(stdio_name(saved->needs_terminal ? STDIO_PTY : output)),
+        .outputs = owner ? owner->files : OUTPUTS_NONE,
         .private_shm = has_own_shm(restore),
         .created_files = json_incref(
             json_object_get(snapshot_manifest(restore->common.snapshot), WORKLOAD_CREATED_FILES)),

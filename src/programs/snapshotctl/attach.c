@@ -134,8 +134,9 @@ static void handle_signal(int signals, const char *state, const struct workload 
         pass_terminal_size(supervisor);
     else if (end_is_forced(requests, (int)information.ssi_signo))
         (void)workload_stop(state, workload->name, 0, NULL);
-    else
-        signal_pass(state, workload->name, &information);
+    else /* The kernel sends the signal of a key such as Ctrl-C to all processes of a job. */
+        signal_pass(state, workload->name, (int)information.ssi_signo,
+                    information.ssi_code == SI_KERNEL);
 }
 
 /* The workload has written to the same files through descriptors of its own. If the offset stayed

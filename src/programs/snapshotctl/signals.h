@@ -3,10 +3,11 @@
 #pragma once
 
 #include <signal.h>
-#include <sys/signalfd.h>
+#include <stdbool.h>
 
-/* Those that are passed. */
+/* Those that are passed without --auto. */
 sigset_t signals_passed(void);
 
-/* Does nothing if the workload has ended. */
-void signal_pass(const char *state, const char *name, const struct signalfd_siginfo *information);
+/* The command has a process group of its own, which gets the signal with `to_group`. Does nothing
+ * if the workload has ended. */
+void signal_pass(const char *state, const char *name, int number, bool to_group);

@@ -13,6 +13,8 @@
 #include "base/basic/text.h"
 #include "criu-images.pb-c.h"
 #include "host/criu/images/message.h"
+#include "host/criu/images/open-descriptors.h"
+#include "host/criu/images/outputs.h"
 #include "host/criu/images/remapped.h"
 
 /* Kinds of files (fd_types in CRIU's images/fdinfo.proto) that only a process with a capability can
@@ -27,8 +29,6 @@ static const struct {
     {15, CAP_NET_ADMIN, "a network device (tun)"},
     {19, CAP_BPF, "a BPF map"},
 };
-
-enum { REGULAR_FILE = 1 };
 
 /* Whether a name is one that the kernel shows: from "/", without detours, and not by way of an open
  * descriptor. CRIU appends text to some names, for which there has to be room. */
@@ -63,7 +63,9 @@ static int check_file(const Criu__FileEntry *file, uint64_t capabilities, struct
     int capability = -1;
 
     /* CRIU skips the first character of a name without looking at it. */
-    if (file->type == REGULAR_FILE && (!file->regular || file->regular->name[0] != '/'))
+    if (file->type == FILE_KIND_REGULAR &&
+        (!file->regular ||
+         (file->regular->name[0] != '/' && !criu_is_output_name(file->regular->name))))
         return error_set(error, "criu-images", EBADMSG, "A file in files.img has no name");
     if (file->regular && (file->regular->external || !is_plain_name(file->regular->name)))
         return error_set(error, "criu-images", EPERM, "Invalid file name in files.img: %.100s",

@@ -9,6 +9,7 @@
 
 /* CRIU's numbers for kinds of files (fd_types in its images/fdinfo.proto). */
 enum file_kind {
+    FILE_KIND_REGULAR = 1,
     FILE_KIND_FIFO = 3,
     FILE_KIND_INET_SOCKET = 4,
     FILE_KIND_UNIX_SOCKET = 5,

@@ -20,7 +20,8 @@ static bool is_stream_descriptor(const struct inspected *inspected, uint64_t fd)
     FOR_EACH_DESCRIPTOR (descriptor, inspected) {
         if ((uint64_t)descriptor->fd == fd)
             return descriptor->kind == DESCRIPTOR_PIPE || descriptor->kind == DESCRIPTOR_FIFO ||
-                   descriptor->kind == DESCRIPTOR_TERMINAL || strstr(descriptor->protocol, "TCP") ||
+                   descriptor->kind == DESCRIPTOR_TERMINAL ||
+                   descriptor->kind == DESCRIPTOR_OUTPUT || strstr(descriptor->protocol, "TCP") ||
                    text_equal(descriptor->protocol, "UNIX-STREAM");
     }
     return false;

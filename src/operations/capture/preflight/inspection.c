@@ -101,6 +101,9 @@ static int read_processes(struct inspection *inspection, struct error *error)
         if (process->state == 'Z' || process->state == 'X')
             continue;
         r = read_inspected_process(process, &inspection->processes[inspection->count], &own);
+        if (r == 0 && inspection->request->connections)
+            outputs_mark(&inspection->request->connections->outputs,
+                         &inspection->processes[inspection->count].descriptors);
         if (r == 0) {
             inspection->count++;
             continue;

@@ -16,6 +16,8 @@
 #include "host/criu/images/credentials.h"
 #include "host/files/rootfs.h"
 
+struct supervisor_owner;
+
 struct authority {
     /* credentials of the target's first process, with ids as inside the target */
     struct credentials credentials;
@@ -24,6 +26,7 @@ struct authority {
     struct rootfs_ids ids;
     int root;    /* its "/" */
     int process; /* its directory in /proc; -1: it does not exist (tree-user.c) */
+    const struct supervisor_owner *owner; /* whose output such a target gets; or NULL */
     /* The working directory of a target that may have it without the right to open it; or NULL. */
     const char *directory;
     bool makes_devices; /* it may create device nodes */

@@ -16,6 +16,7 @@
 #include "base/proc/terminals.h"
 #include "host/files/ids.h"
 #include "host/files/impersonation.h"
+#include "host/workload/supervisor.h"
 #include "operations/restore/container/target.h"
 
 /* Every restored process must be in the target's namespaces, except for those that every restore
@@ -52,19 +53,26 @@ int target_check_namespaces(const struct container_restore *restore, int process
     return r;
 }
 
+static bool is_file_at(int directory, const char *path, const struct stat *st)
+{
+    struct stat its;
+
+    return fstatat(directory, path, &its, AT_EMPTY_PATH) == 0 && its.st_dev == st->st_dev &&
+           its.st_ino == st->st_ino;
+}
+
 /* Returns whether the target itself has the file open as a standard descriptor. Restored processes
  * get these instead of their own. */
 static bool is_input_or_output(const struct authority *authority, const struct stat *st)
 {
     static const char *const own[] = {"fd/0", "fd/1", "fd/2"};
-    struct stat its;
+    const struct supervisor_owner *owner = authority->owner;
 
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
-        if (fstatat(authority->process, own[i], &its, 0) == 0 && its.st_dev == st->st_dev &&
-            its.st_ino == st->st_ino)
+        if (is_file_at(authority->process, own[i], st))
             return true;
     }
-    return false;
+    return owner && (is_file_at(owner->output, "", st) || is_file_at(owner->errors, "", st));
 }
 
 /* Returns whether access to a file has to be checked. */

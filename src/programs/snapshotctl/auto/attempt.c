@@ -147,6 +147,8 @@ static void answer_port(const struct attempt *attempt, uint16_t port)
 static void set_attempt_stage(struct attempt *attempt, enum attempt_stage stage)
 {
     attempt->stage = stage;
+    foreground_defer_signals(attempt->foreground,
+                             stage == ATTEMPT_WARM || stage == ATTEMPT_PREPARED);
     if (stage != ATTEMPT_AWAKE)
         return;
     port_gate_open(attempt->gate);
@@ -161,6 +163,7 @@ static void end_attempt(struct attempt *attempt, const json_t *failure)
         return;
     attempt->has_ended = true;
     attempt->foreground->interrupted = -1;
+    foreground_defer_signals(attempt->foreground, false);
     if (failure)
         (void)read_failure(failure, &attempt->failure);
     else

@@ -1,28 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes this process stand in for a workload: it passes on its output and the signals for it, and
- * ends like it. What its command leaves behind is ended. The workload is killed if this process is.
- * Orphans of its descendants become its children, so it also works as the first process of a
+ * Makes this process stand in for a workload: it shares its output with it, passes its signals on,
+ * and ends like it. What its command leaves behind is ended. The workload is killed if this process
+ * is. Orphans of its descendants become its children, so it also works as the first process of a
  * container.
  */
 #pragma once
 
+#include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
 
 #include "base/basic/error.h"
+#include "base/basic/text.h"
 #include "host/workload/supervisor.h"
-#include "programs/snapshotctl/auto/relay.h"
 
 struct foreground {
     const char *state;
     bool attached; /* false: the workload has its log, gets no signals, and outlives this process */
     struct supervisor_owner owner;
-    struct relay output, errors;
+    struct buffer lines; /* of our own, which standard error has not taken yet */
     int signals;
+    int probe; /* from group_probe_start() */
     sigset_t former_mask, received;
-    int ending;      /* the first signal that has asked for the end, or 0 */
-    bool stopped;    /* one that means nothing else has come before the command began to end */
+    bool defers; /* signals that don't ask for the end */
+    sigset_t deferred, deferred_for_group;
+    int ending;        /* the first signal that has asked for the end, or 0 */
+    bool stopped;      /* one has come before the command began to end */
+    bool caller_waits; /* it has sent SIGTERM or SIGINT, and decides how long the end may take */
+    bool group_is_terminated; /* the process group of the command has got SIGTERM */
     int interrupted; /* pidfd of a child that gets SIGTERM before the workload gets such a signal */
     char *name;      /* of the workload; NULL until one has started */
     pid_t supervisor;
@@ -51,6 +57,13 @@ enum { FOREGROUND_OTHERS_MAXIMUM = 3 };
 void foreground_wait(struct foreground *foreground, struct pollfd *others, size_t count,
                      int timeout_msec);
 
+/* Adds a line to standard error, without waiting for a reader that is slow. */
+void foreground_print(struct foreground *foreground, const char *line);
+
+/* A signal that reaches a frozen program would be saved, and each copy would get it. So meanwhile,
+ * only those are passed that ask for the end. The others follow when this is turned off. */
+void foreground_defer_signals(struct foreground *foreground, bool defers);
+
 /* Sends SIGTERM to `interrupted`, once. */
 void foreground_interrupt_child(struct foreground *foreground);
 
@@ -60,7 +73,7 @@ void foreground_await_orphans(struct foreground *foreground);
 /* Waits for the end of the workload. */
 void foreground_await_end(struct foreground *foreground);
 
-/* Passes on the remaining output, unless a further signal asks for the end. */
+/* Writes the remaining lines, unless their reader takes nothing for some seconds. */
 void foreground_flush(struct foreground *foreground);
 
 /* Ends this process by the signal that has ended the workload or prevented its start, if it came

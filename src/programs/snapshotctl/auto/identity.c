@@ -3,6 +3,8 @@
 
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <sched.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -13,6 +15,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
+#include "base/proc/outputs.h"
 #include "data/copy/sha256.h"
 #include "host/gpu/driver/devices.h"
 #include "host/gpu/driver/driver.h"
@@ -108,6 +111,42 @@ static json_t *describe_inherited_settings(void)
     return settings;
 }
 
+/* A program looks once whether it writes to a terminal. And of two streams that went to one file,
+ * a restore could not tell which one a descriptor was meant for. */
+static void add_output_digest(json_t *parts)
+{
+    const struct outputs outputs = outputs_of_self();
+    const int output = isatty(STDOUT_FILENO), errors = isatty(STDERR_FILENO);
+    const int merged = outputs_are_merged(&outputs);
+
+    if (output || errors || merged)
+        add_digest(parts, "the kind of output", json_build("[bbb]", output, errors, merged));
+}
+
+static void add_ignored_signals_digest(json_t *parts)
+{
+    json_auto_t *numbers = json_array();
+    struct sigaction action;
+
+    for (int number = 1; number < NSIG; number++) {
+        if (sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN)
+            (void)json_array_append_new(numbers, json_integer(number));
+    }
+    if (json_array_size(numbers) > 0)
+        add_digest(parts, "the ignored signals", json_incref(numbers));
+}
+
+static void add_scheduling_digest(json_t *parts)
+{
+    const int policy = sched_getscheduler(0);
+    struct sched_param parameters = {0};
+
+    (void)sched_getparam(0, &parameters);
+    if (policy > SCHED_OTHER)
+        add_digest(parts, "the scheduling policy",
+                   json_build("[ii]", policy, parameters.sched_priority));
+}
+
 static json_t *describe_template(const struct auto_request *request)
 {
     const struct workload_request *workload = request->workload;
@@ -138,6 +177,11 @@ static json_t *describe_template(const struct auto_request *request)
         add_digest(parts, "NoNewPrivileges", json_true());
     if (workload->temporary_shm)
         add_digest(parts, "whether /dev/shm has a folder or a model", json_true());
+    if (!option_flag(request->invocation, "detach")) {
+        add_output_digest(parts);
+        add_ignored_signals_digest(parts);
+    }
+    add_scheduling_digest(parts);
     add_variable_digests(parts, request); /* last, for parts_compare() */
     return parts;
 }

@@ -2,9 +2,11 @@
 #include "programs/snapshotctl/auto/run.h"
 
 #include <errno.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include "base/basic/child.h"
@@ -74,7 +76,7 @@ static void print_outcome(struct auto_start *start)
 {
     CLEANUP(free_ptr) char *line = format_outcome(start);
 
-    relay_print(&start->foreground.errors, line);
+    foreground_print(&start->foreground, line);
     notify_status(line);
 }
 
@@ -309,13 +311,15 @@ static int start_cold_and_save(struct auto_start *start, bool saves, struct erro
     return r;
 }
 
-/* Programs open /dev/stdout by its name. */
+/* Programs open /dev/stdout by its name. Only an unnamed pipe is nobody else's concern. */
 static void give_pipes_to_user(const struct supervisor_owner *owner,
                                const struct workload_user *user)
 {
-    if (owner && user) {
-        (void)!fchown(owner->output, user->credentials.users[0], (gid_t)-1);
-        (void)!fchown(owner->errors, user->credentials.users[0], (gid_t)-1);
+    struct statfs status;
+
+    for (int fd = STDOUT_FILENO; owner && user && fd <= STDERR_FILENO; fd++) {
+        if (fstatfs(fd, &status) == 0 && status.f_type == PIPEFS_MAGIC)
+            (void)!fchown(fd, user->credentials.users[0], (gid_t)-1);
     }
 }
 
