@@ -111,3 +111,11 @@ def test_flashinfer_uses_no_multicast_on_one_machine(machine, arguments, is_set)
     parts = [part for part in json.loads(history.read_text())["parts"] if part.startswith("the variable VLLM_")]
     equal(sorted(parts), ["the variable VLLM_ALLREDUCE_USE_SYMM_MEM", "the variable VLLM_NO_USAGE_STATS"],
           "vLLM's variables in the id, as in release 0.5.0")
+
+
+def test_a_program_that_remembers_its_gpus_needs_the_same_ones(machine):
+    profile = machine.folder / "profile"
+    profile.write_text("remembersGpus: true\n")
+    expect_saved(machine, vllm(), "--profile", profile, **install(machine, uuids("a")))
+    expect_saved(machine, vllm(), "--profile", profile, why="the ids of the GPUs", **install(machine, uuids("b")))
+    expect_restored(machine, vllm(), "--profile", profile, **install(machine, uuids("a")))

@@ -147,6 +147,17 @@ static void add_scheduling_digest(json_t *parts)
                    json_build("[ii]", policy, parameters.sched_priority));
 }
 
+static json_t *describe_gpu_ids(void)
+{
+    CLEANUP(free_ptr) struct cuda_gpu *gpus = allocate(CUDA_GPUS_MAX * sizeof *gpus);
+    const size_t count = cuda_devices_from_proc("", gpus);
+    json_t *ids = json_array();
+
+    for (size_t i = 0; i < count; i++)
+        (void)json_array_append_new(ids, json_build_name(gpus[i].uuid));
+    return ids;
+}
+
 static json_t *describe_template(const struct auto_request *request)
 {
     const struct workload_request *workload = request->workload;
@@ -182,6 +193,8 @@ static json_t *describe_template(const struct auto_request *request)
         add_ignored_signals_digest(parts);
     }
     add_scheduling_digest(parts);
+    if (profile_remembers_gpus(request->profile))
+        add_digest(parts, "the ids of the GPUs", describe_gpu_ids());
     add_variable_digests(parts, request); /* last, for parts_compare() */
     return parts;
 }
