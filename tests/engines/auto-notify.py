@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """`snapshotctl run --auto` notifies systemd when the program answers, whichever way it starts (docs/reference/flag.md).
-The test takes the place of systemd; vm/on-demand.py has the real one."""
+The test takes the place of systemd; vm/services.py has the real one."""
 import os
 import shutil
 import signal
@@ -111,7 +111,9 @@ def start_loading(manager, *options, **more):
 
 def as_nobody(machine):
     """The options of Start. The build may be in a folder that only root can enter."""
-    copy = shutil.copy(program("src/programs/snapshotctl/snapshotctl"), machine.folder)
+    copy = machine.folder / "snapshotctl"
+    if not copy.exists():
+        shutil.copy(program("src/programs/snapshotctl/snapshotctl"), copy)
     return {"before": [*NOBODY, "sh", "-c", f'shift; exec {copy} "$@"', "sh"]}
 
 
@@ -168,6 +170,12 @@ def test_without_root_signals_and_status_are_those_of_the_program(machine, manag
     for script, status in (("exit 3", 3), ("kill -USR2 $$", -signal.SIGUSR2)):
         start = manager.start(["sh", "-c", script], "--ready", str(PORT), **as_nobody(machine))
         equal((start.process.wait(), manager.find("READY=")), (status, []))
+    for number in (signal.SIGABRT, signal.SIGRTMIN + 3):
+        start = manager.start(["sh", "-c", f"trap 'exit 4' {number}; echo waits; while sleep 0.05; do :; done"],
+                              "--ready", str(PORT), **as_nobody(machine))
+        start.wait_for(lambda start=start: read(start.output), "its trap")
+        start.process.send_signal(number)
+        equal((start.process.wait(), manager.find("READY=")), (4, []))
     equal(manager.start(["/absent"], "--ready", str(PORT), **as_nobody(machine)).process.wait(), 127)
     manager.find("")
 

@@ -31,9 +31,10 @@ def server_with_stasis(request, own_network):
 
 
 def start_service(server, options, command=FLAG):
-    """Returns the line of the flag."""
+    """Returns the line of the flag, when systemd has been notified."""
     server.run("systemctl stop trial || true; systemctl reset-failed\n"
-               f"systemd-run --unit trial -p KillMode=mixed {shlex.join(f'-p{one}' for one in options)} {command}")
+               "systemd-run --unit trial -p Type=notify -p KillMode=mixed "
+               f"{shlex.join(f'-p{one}' for one in options)} {command}")
     return line_of(server, "trial")
 
 
@@ -45,8 +46,7 @@ def test_hardening(server, case):
     line = start_service(server, options)
     named = line.partition("trial.service has ")[2].partition(", so ")[0]
     equal(set(named.split(", ")), expected, line)
-    await_success(server, "ss -ltn | grep :8001" if case == "IPAddressDeny" else "curl -sf localhost:8001/health",
-                  "a server that serves")
+    server.run("ss -ltn | grep :8001" if case == "IPAddressDeny" else "curl -sf localhost:8001/health")
     server.run("systemctl stop trial")
 
 

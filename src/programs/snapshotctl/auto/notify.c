@@ -2,6 +2,7 @@
 #include "programs/snapshotctl/auto/notify.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +21,6 @@
 #include "host/engine/client-port.h"
 #include "operations/hooks/source.h"
 #include "programs/snapshotctl/auto/rights.h"
-#include "programs/snapshotctl/signals.h"
 
 /* systemd ignores a message of more than 4096 bytes. */
 enum { STATUS_MAXIMUM = 1024, SEND_SECONDS = 5, LOOK_MSEC = 100, STATUS_OF_SIGNALS = 128 };
@@ -167,10 +167,22 @@ void notify_when_ready(struct foreground *foreground, const struct auto_work *wo
     }
 }
 
+/* Those of job control have to stop this process, too, so that its caller notices. */
+static sigset_t signals_of_program(void)
+{
+    sigset_t set;
+
+    (void)sigfillset(&set);
+    (void)sigdelset(&set, SIGTSTP);
+    (void)sigdelset(&set, SIGTTIN);
+    (void)sigdelset(&set, SIGTTOU);
+    return set;
+}
+
 static int await_answer_in_child(void *work)
 {
     /* A signal to all processes of the unit is meant for the program. */
-    const sigset_t passed = signals_passed();
+    const sigset_t passed = signals_of_program();
 
     (void)sigprocmask(SIG_BLOCK, &passed, NULL);
     return await_answer(work, NULL);
@@ -219,7 +231,7 @@ void notify_for_plain_program(const struct auto_request *request)
 {
     struct auto_work work = {.request = request};
     const pid_t parent = getpid();
-    sigset_t caught = signals_passed(), former;
+    sigset_t caught = signals_of_program(), former;
 
     /* The messages for a watchdog have to come from the main process, too. */
     if (!is_awaited || !request->profile || getenv("WATCHDOG_USEC")) {
@@ -227,7 +239,6 @@ void notify_for_plain_program(const struct auto_request *request)
         return;
     }
     (void)signal(SIGCHLD, SIG_DFL);
-    (void)sigaddset(&caught, SIGCHLD);
     (void)sigprocmask(SIG_BLOCK, &caught, &former);
     work.root = fork();
     if (work.root > 0)
