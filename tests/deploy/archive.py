@@ -173,6 +173,8 @@ def test_install(system):
     refused_when_damaged()
     contains(system.run("cat", "/usr/local/lib/systemd/system/stasis@.service"),
              "ExecStart=/usr/local/libexec/stasis/workload-service")
+    system.run("test", "-f", "/usr/local/lib/systemd/system/stasis-port@.socket",
+               "-a", "-x", "/usr/local/libexec/stasis/on-demand-service")
     # The version that supervises a workload stays as long as that.
     system.run("snapshotctl", "run", "--detach", "--name", "old", "--", "sleep", "1000")
     system.run(install)

@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """An installed Stasis on an ordinary server: the flag, its units and `doctor`, on Debian's kernels."""
+import concurrent.futures
+import contextlib
 import socket
 
 import pytest
+from on_demand import (EMBEDDER, ENGINE, GUIDE, add_embedder, answer_of, ask_each, await_line, await_stop,
+                       engine_on_demand, lines_of, send, set_idle_time)
 from on_server import FLAG, ask, await_success, findings_of_doctor, follow, line_of, server_with_build
 from server import HOST
 
@@ -74,6 +78,71 @@ def test_firewall(server):
     server.run("nft flush ruleset; nft -f /srv/firewall")
     equal(server.run("nft list tables").stdout, "table inet firewall\n")
     server.run("systemctl stop login")
+
+
+@ON_STOCK_KERNEL
+def test_on_demand(server):
+    """An idle server ends and is restored by the next request, and two take turns without cutting off a stream"""
+    with engine_on_demand(server):
+        with contextlib.closing(socket.create_connection((server.address, ENGINE))):  # so it is not idle yet
+            follow(server, GUIDE, "3. Send a request")
+            answers = ask_each(server, [ENGINE])
+        await_stop(server, ENGINE)
+        equal(server.run("pgrep -u vllm", check=False).stdout, "", "the processes of an idle server")
+        set_idle_time(server, ENGINE, 100000)
+        follow(server, GUIDE, "4. See that it stops and is restored", await_line)
+
+        add_embedder(server)
+        with contextlib.closing(send(server, EMBEDDER, "/stream")) as stream:
+            tokens = stream.getresponse()
+            born = tokens.read(16).decode()
+            with contextlib.closing(send(server, ENGINE)) as waiting:
+                await_success(server, "pgrep -x flock", "a proxy that waits for its turn")
+                server.run("touch /srv/last-token")
+                equal(tokens.read(), b"\n", "the end of the stream")
+                equal({(ENGINE, answer_of(waiting))}, answers)
+        # The output of the restored server, in the journal of this start.
+        await_success(server, "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID stasis-server@8000) "
+                              "| grep 'POST /v1/completions'", "the output of a restored server")
+        equal(ask_each(server, [EMBEDDER]), {(EMBEDDER, f"{born}\n")}, "the answer of the restored server")
+        contains(lines_of(server, ENGINE)[-1], "snapshotctl: restored ")
+
+
+@pytest.mark.long
+def test_turns(server):
+    """A client that asks two servers in turn, twenty times, loses no request, and neither do several at once"""
+    with engine_on_demand(server):
+        add_embedder(server)
+        answers = ask_each(server, [ENGINE, EMBEDDER])
+        before = [len(lines_of(server, port)) for port in (ENGINE, EMBEDDER)]
+        equal(ask_each(server, [ENGINE, EMBEDDER] * 10), answers)
+        for port, count in zip((ENGINE, EMBEDDER), before):
+            equal([line.split()[1] for line in lines_of(server, port)[count:]], ["restored"] * 10)
+        with concurrent.futures.ThreadPoolExecutor(16) as clients:
+            orders = [[ENGINE, EMBEDDER] * 2, [EMBEDDER, ENGINE] * 2] * 8
+            equal(list(clients.map(lambda ports: ask_each(server, ports), orders)), [answers] * 16)
+
+        set_idle_time(server, EMBEDDER, 2)
+        equal(ask_each(server, [ENGINE, EMBEDDER]), answers)
+        await_stop(server, EMBEDDER)
+
+
+@pytest.mark.long
+def test_failures_on_demand(server):
+    """After a crash, the next request starts the server again, and one that can't start lets no client wait"""
+    with engine_on_demand(server):
+        set_idle_time(server, ENGINE, 100000)
+        answers = ask_each(server, [ENGINE])
+        server.run("kill -KILL $(pgrep -u vllm)")
+        await_success(server, "systemctl is-failed stasis-server@8000", "the end of the server")
+        equal(ask_each(server, [ENGINE]), answers)
+
+        server.run("systemctl stop stasis-server@8000; echo RUN=--engine vllm false >>/etc/stasis/8000.conf")
+        with pytest.raises(ConnectionError):
+            ask_each(server, [ENGINE])
+        await_success(server, "systemctl show -P ActiveState stasis-port@8000 | grep -x inactive", "the proxy's end")
+        server.run("sed -i '$d' /etc/stasis/8000.conf")
+        equal(ask_each(server, [ENGINE]), answers)
 
 
 @pytest.mark.long
