@@ -11,6 +11,7 @@ from auto_start import (PORT, Start, expect_restored, expect_saved, expect_unsav
 from switcher import SWITCHES, switch_under_load, use_programs_of_build
 
 from harness import SOURCE, check, cloud_servers, contains, equal, program, read, run, safetensors, stores
+from harness.memory_limit import MemoryLimit
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -62,6 +63,20 @@ SETTINGS = {"umask 077": "umask, nice value or limits", "ulimit -Sn 999": "umask
 def test_a_copy_would_lack_a_new_setting(machine, setting):
     expect_saved(machine, vllm())
     expect_saved(machine, vllm(), before=["sh", "-c", f'{setting}; exec "$@"', "sh"], why=SETTINGS[setting])
+
+
+def test_with_too_little_memory_the_program_serves_and_is_not_saved(machine):
+    with MemoryLimit(machine.folder) as limit:
+        limit.set(24)
+        source = Start(machine, vllm(), before=[limit.launcher])
+        source.text()
+        contains(source.line(), "[host-memory]")
+        equal(source.stop(), 0)
+        check("/checkpoint/prepare" not in read(source.output), "the engine was put to sleep")
+        equal(limit.kills(), 0, "the processes that were killed")
+
+        limit.set(256)
+        expect_saved(machine, vllm(), before=[limit.launcher])
 
 
 def test_a_link_to_another_release_is_another_program(machine):

@@ -21,6 +21,7 @@ suites += {
   'stores/test-keys': {'also': 'sanitized'},
   'stores/test-link': {},
   'stores/test-lost-packs': {'long': true, 'also': 'sanitized'},
+  'stores/test-memory-limit': {'long': true},
   'stores/test-monitor': {'also': 'sanitized'},
   'stores/test-node': {'long': true, 'also': 'sanitized'},
   'stores/test-outage': {'long': true},

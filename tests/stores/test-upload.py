@@ -72,6 +72,9 @@ def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, 
     command, packer = stop_at(machine, store, point, "--leave-running")
     wait_until(lambda: worker_policies(packer) == policies, f"threads with the policies {policies}")
     equal(os.getpriority(os.PRIO_PROCESS, packer), max(os.getpriority(os.PRIO_PROCESS, 0), 10), "the nice value")
+    # In a session of its own, that value would count against the whole machine.
+    equal(os.getsid(packer), os.getsid(command.pid), "the session")
+    equal(read(f"/proc/{packer}/oom_score_adj"), "1000\n")
     # Standard streams, its owner, the transfer and a channel; all files are those of the snapshot.
     events = 0
     for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():

@@ -30,17 +30,12 @@ void leaf_set_yielding(bool yields)
     leaves_yield = yields;
 }
 
-/* With autogroups, nice values count only within a session, and each session has one (sched(7)). */
-static void yield_to_others(void)
+void leaf_offer_to_oom_killer(void)
 {
-    const int niceness = MAX(getpriority(PRIO_PROCESS, 0), YIELDING_NICENESS);
-    CLEANUP(close_fd) int group = -1;
+    CLEANUP(close_fd) int score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 
-    (void)setpriority(PRIO_PROCESS, 0, niceness);
-    if (setsid() > 0)
-        group = open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC);
-    if (group >= 0)
-        (void)dprintf(group, "%d", niceness);
+    if (score >= 0)
+        (void)dprintf(score, "1000");
 }
 
 static int run_leaf(void *context)
@@ -58,7 +53,7 @@ static int run_leaf(void *context)
      * included, has the parent's end open. */
     close_fd(&task->parent_socket);
     if (leaves_yield)
-        yield_to_others();
+        (void)setpriority(PRIO_PROCESS, 0, MAX(getpriority(PRIO_PROCESS, 0), YIELDING_NICENESS));
     return task->work(task->leaf_socket, task->context);
 }
 

@@ -28,9 +28,13 @@ enum leaf_life {
 int leaf_start(int (*work)(int socket, void *context), void *context, enum leaf_life life,
                struct leaf *ret_leaf, struct error *error);
 
-/* While this is set, new leaves get a lower priority, for work beside a running server. They still
- * get a tenth of a busy processor. */
+/* While this is set, new leaves get a higher nice value, for work beside a running server. They
+ * stay in their session and control group, so that counts only against the processes there
+ * (sched(7)): if they yielded to the whole machine, they would starve on a busy one. */
 void leaf_set_yielding(bool yields);
+
+/* For a leaf: if memory runs out, the kernel kills it before any other process. */
+void leaf_offer_to_oom_killer(void);
 
 /* Closes the socket and waits for the child to end. Returns its exit status, or a negative errno
  * (-ECHILD: a signal ended the child). */

@@ -9,7 +9,14 @@
 #include "base/proc/cgroups.h"
 #include "data/format/chunks.h"
 
-enum { READS_SCARCE = 8, READS_MINIMUM = 64, READS_MAXIMUM = 256, MEMORY_SHARE = 16 };
+enum {
+    READS_SCARCE = 2,
+    READS_MINIMUM = 64,
+    READS_MAXIMUM = 256,
+    MEMORY_SHARE = 16,
+    SPARE_SHARE = 8, /* a few steps run at the same time, and a read needs its bytes twice */
+    RESTORE_BYTES = 24 << 20, /* of CRIU and the helpers */
+};
 
 int blobs_prepare(struct blobs *blobs, enum blobs_purpose purpose, struct error *error)
 {
@@ -61,14 +68,23 @@ int blobs_report(struct blobs *blobs, const char *path, int result, struct error
     return -EBADMSG;
 }
 
-uint64_t blob_affordable_memory(void)
+void blobs_leave_memory(struct blobs *blobs, uint64_t bytes)
 {
-    return memory_usable() / MEMORY_SHARE;
+    const uint64_t usable = memory_usable();
+
+    blobs->step_memory = (usable - MIN(usable, bytes + RESTORE_BYTES)) / SPARE_SHARE + 1;
 }
 
-struct blob_window blob_remote_window(unsigned threads)
+uint64_t blobs_affordable_memory(const struct blobs *blobs)
 {
-    const uint64_t affordable = blob_affordable_memory();
+    const uint64_t share = memory_usable() / MEMORY_SHARE;
+
+    return blobs->step_memory ? MIN(share, blobs->step_memory) : share;
+}
+
+struct blob_window blob_remote_window(const struct blobs *blobs, unsigned threads)
+{
+    const uint64_t affordable = blobs_affordable_memory(blobs);
     const size_t factor = threads >= 16 ? 4 : threads >= 8 ? 2 : 1;
     struct blob_window window = {.reads = MIN(MAX(threads * 32, READS_MINIMUM), READS_MAXIMUM),
                                  .read_bytes = factor * BLOB_REMOTE_READ_BYTES};

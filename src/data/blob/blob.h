@@ -49,6 +49,7 @@ struct blobs {
     const struct chunk_table *table; /* data/format/chunks.h */
     struct cache *cache;             /* NULL: reads are not kept */
     bool cached;                     /* it has everything, so reads are as fast as local ones */
+    uint64_t step_memory;            /* by blobs_leave_memory(); 0: it was not called */
 };
 
 struct blob {
@@ -145,9 +146,12 @@ void blobs_name_damage(const struct blobs *blobs, const struct chunked_file *fil
  * (whose number is ENOENT for what is missing), or as "snapshot-read". */
 int blobs_report(struct blobs *blobs, const char *path, int result, struct error *error);
 
+/* Keeps all later steps from the memory that restored processes are going to take. */
+void blobs_leave_memory(struct blobs *blobs, uint64_t bytes);
+
 /* Returns how much memory one step may spend on a remote store: a small share of what the machine
  * and the control group have left. The restored processes may need the rest. */
-uint64_t blob_affordable_memory(void);
+uint64_t blobs_affordable_memory(const struct blobs *blobs);
 
 enum { BLOB_REMOTE_READ_BYTES = 2 << 20 }; /* the shortest `read_bytes` of a window */
 
@@ -160,7 +164,7 @@ struct blob_window {
 /* A store answers late, and slowly on each connection. So the window is what the threads can take
  * in about a fifth of a second: from 128 MiB to 2 GiB, whatever the size of the snapshot. It is
  * smaller if that is not affordable. */
-struct blob_window blob_remote_window(unsigned threads);
+struct blob_window blob_remote_window(const struct blobs *blobs, unsigned threads);
 
 /* Opens a file by its path in the snapshot. Errors as for `open` above. */
 int blob_open(struct blobs *blobs, const char *path, struct blob **ret_blob);

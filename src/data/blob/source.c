@@ -162,7 +162,7 @@ struct copy_endpoint blob_source_endpoint(struct blob_source *source, unsigned t
     struct blob_window *window = &source->window;
     uint64_t bytes = 0, reads = 0;
 
-    *window = blob_remote_window(threads);
+    *window = blob_remote_window(source->blobs, threads);
     for (size_t i = 0; i < source->count; i++) {
         bytes += source->sizes[i];
         reads += howmany(source->sizes[i], (uint64_t)BLOB_REMOTE_READ_BYTES);

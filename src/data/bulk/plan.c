@@ -134,7 +134,7 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
         return r;
     plan->threads = load->threads ? copy_threads(load->threads) : bulk_threads(bulk, load->access);
     if (remote) {
-        window = blob_remote_window(plan->threads);
+        window = blob_remote_window(bulk->blobs, plan->threads);
         plan->run_bytes =
             MIN(MAX(stored / window.reads / 2, REMOTE_RUN_MINIMUM), window.read_bytes);
     } else { /* the buffer of a sink takes one extent */

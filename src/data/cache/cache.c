@@ -80,6 +80,12 @@ struct cache *cache_open_temporary(uint64_t bytes)
     return cache;
 }
 
+void cache_limit_temporary(struct cache *cache, uint64_t bytes)
+{
+    if (cache && !cache->directory && cache->status->allowance > (int64_t)bytes)
+        cache->status->allowance = (int64_t)bytes;
+}
+
 void cache_free(struct cache *cache)
 {
     if (!cache)

@@ -37,6 +37,8 @@ enum cache_claim {
 /* Returns a cache in memory for this process and its children, which takes the first `bytes` that
  * are claimed. NULL without CAP_SYS_ADMIN. */
 struct cache *cache_open_temporary(uint64_t bytes);
+/* Lowers that number. Does nothing for any other cache, or for NULL. */
+void cache_limit_temporary(struct cache *cache, uint64_t bytes);
 
 /* From now on the cache is filled even if that slows the operation down. */
 void cache_accept_slowness(struct cache *cache);

@@ -57,14 +57,11 @@ static int lock_file(int directory, const char *path, struct byte_range range)
 /* The process must not keep the pipes, locks or directory of its caller in use. */
 static void detach_from_caller(int socket, int directory, int protection)
 {
-    CLEANUP(close_fd) int score = -1;
-
     fd_close_others(0, (const int[]){socket, directory, protection}, protection < 0 ? 2 : 3);
     (void)!chdir("/");
     (void)prctl(PR_SET_NAME, "snapshot-pin");
     (void)signal(SIGTERM, SIG_DFL);
-    score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
-    (void)!write(score, "1000", 4);
+    leaf_offer_to_oom_killer();
 }
 
 static int lock_stored_files(int socket, const struct snapshot *snapshot, int *ret_directory)

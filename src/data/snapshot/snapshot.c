@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/mount.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/basic/file.h"
@@ -13,6 +14,7 @@
 #include "data/blob/file.h"
 #include "data/bulk/bulk.h"
 #include "data/bulk/model-files.h"
+#include "data/cache/entry.h"
 #include "data/copy/helper.h"
 #include "data/format/layout.h"
 #include "data/format/manifest.h"
@@ -52,6 +54,30 @@ static int open_local(struct snapshot *snapshot, int fd, struct error *error)
                       snapshot->path);
 }
 
+static uint64_t read_byte_count(const json_t *object, const char *key)
+{
+    const json_int_t bytes = json_integer_value(json_object_get(object, key));
+
+    return bytes > 0 ? (uint64_t)bytes : 0;
+}
+
+/* Returns about how much host memory the restored processes take. Zeros take none, but the manifest
+ * does not say whose they are. */
+static uint64_t estimate_restored_memory(const struct manifest *manifest)
+{
+    const json_t *bulk = json_object_get(manifest->json, "bulk");
+    const json_t *kinds = json_object_get(bulk, "memory");
+    const uint64_t host = read_byte_count(kinds, extent_kind_name(EXTENT_PROCESS)) +
+                          read_byte_count(kinds, extent_kind_name(EXTENT_SHARED)) +
+                          read_byte_count(kinds, extent_kind_name(EXTENT_FORKED));
+    const uint64_t all = host + read_byte_count(kinds, extent_kind_name(EXTENT_DEVICE));
+    uint64_t bytes = MIN(host, all - MIN(all, read_byte_count(bulk, "zero")));
+
+    for (size_t i = 0; i < manifest->file_count; i++)
+        bytes += text_starts_with(manifest->files[i].path, "criu/") ? manifest->files[i].bytes : 0;
+    return bytes;
+}
+
 /* Takes ownership of `version`. */
 static int open_remote(struct snapshot *snapshot, struct store_version *version,
                        enum snapshot_purpose purpose, struct error *error)
@@ -68,6 +94,10 @@ static int open_remote(struct snapshot *snapshot, struct store_version *version,
         r = blobs_prepare(snapshot->blobs, purposes[purpose], error);
     if (r == 0)
         r = manifest_load(snapshot->blobs, &snapshot->manifest, error);
+    if (r == 0 && purpose == SNAPSHOT_RESTORE) {
+        blobs_leave_memory(snapshot->blobs, estimate_restored_memory(snapshot->manifest));
+        cache_limit_temporary(snapshot->blobs->cache, blobs_affordable_memory(snapshot->blobs));
+    }
     return error_wrap(error, r, "%s", snapshot->path);
 }
 

@@ -15,10 +15,18 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "base/proc/cgroups.h"
 #include "host/reads/kernel-types.h"
 
-/* The ring takes 100,000 events, which is twice as many as a start of vLLM has. */
-enum { RING_BYTES = 16 << 20, TASKS_MAXIMUM = 16384, STATUS_MAXIMUM = 1 << 20 };
+enum {
+    /* The ring takes 100,000 events, which is twice as many as a start of vLLM has. */
+    RING_BYTES = 16 << 20,
+    /* It counts against the memory limit of the program, so under a low one it is smaller. */
+    RING_SHARE = 128,
+    RING_BYTES_MINIMUM = 1 << 20,
+    TASKS_MAXIMUM = 16384,
+    STATUS_MAXIMUM = 1 << 20,
+};
 
 /* The kernel lets only such programs read memory. So the instructions that trace-programs.c
  * generates may also be used under GPL-2.0. */
@@ -43,17 +51,28 @@ static size_t page_bytes(void)
 }
 
 /* The kernel maps the data twice in a row, so that no event wraps around. */
-static size_t producer_bytes(void)
+static size_t producer_bytes(const struct trace *trace)
 {
-    return page_bytes() + 2 * (size_t)RING_BYTES;
+    return page_bytes() + 2 * (size_t)trace->ring_bytes;
+}
+
+/* The kernel wants a power of two. */
+static uint32_t choose_ring_bytes(void)
+{
+    const uint64_t affordable = memory_usable() / RING_SHARE;
+    uint32_t bytes = RING_BYTES;
+
+    while (bytes > affordable && bytes > RING_BYTES_MINIMUM)
+        bytes /= 2;
+    return bytes;
 }
 
 static int create_trace_maps(struct trace *trace)
 {
-    static const struct {
+    const struct {
         uint32_t type, key_bytes, value_bytes, entries;
     } forms[] = {
-        [TRACE_MAP_RING] = {BPF_MAP_TYPE_RINGBUF, 0, 0, RING_BYTES},
+        [TRACE_MAP_RING] = {BPF_MAP_TYPE_RINGBUF, 0, 0, trace->ring_bytes},
         [TRACE_MAP_TASKS] = {BPF_MAP_TYPE_HASH, 8, 1, TASKS_MAXIMUM},
         [TRACE_MAP_SCRATCH] = {BPF_MAP_TYPE_PERCPU_ARRAY, 4, TRACE_EVENT_MAXIMUM, TRACE_POINTS},
         [TRACE_MAP_LOST] = {BPF_MAP_TYPE_ARRAY, 4, 4, 1},
@@ -72,7 +91,7 @@ static int create_trace_maps(struct trace *trace)
     trace->consumer = mmap(NULL, page_bytes(), PROT_READ | PROT_WRITE, MAP_SHARED,
                            trace->maps[TRACE_MAP_RING], 0);
     if (trace->consumer != MAP_FAILED)
-        trace->producer = mmap(NULL, producer_bytes(), PROT_READ, MAP_SHARED,
+        trace->producer = mmap(NULL, producer_bytes(trace), PROT_READ, MAP_SHARED,
                                trace->maps[TRACE_MAP_RING], (off_t)page_bytes());
     return trace->producer == MAP_FAILED ? -errno : 0;
 }
@@ -131,6 +150,7 @@ int trace_start(int process, struct trace **ret_trace, struct error *error)
 
     memset(trace, -1, sizeof *trace);
     trace->consumer = trace->producer = MAP_FAILED;
+    trace->ring_bytes = choose_ring_bytes();
 #ifndef __x86_64__
     return error_set(error, "reads-unknown", 0, "Stasis can trace a start only on x86-64");
 #endif
@@ -161,7 +181,7 @@ void trace_free(struct trace *trace)
     if (trace->consumer != MAP_FAILED)
         (void)munmap(trace->consumer, page_bytes());
     if (trace->producer != MAP_FAILED)
-        (void)munmap(trace->producer, producer_bytes());
+        (void)munmap(trace->producer, producer_bytes(trace));
     for (size_t i = 0; i < TRACE_MAPS; i++)
         close_fd(&trace->maps[i]);
     free(trace);
@@ -201,7 +221,7 @@ bool trace_read(struct trace *trace, trace_handler *handle, void *context)
     unsigned long *consumed = trace->consumer;
 
     for (unsigned long at = *consumed; at != end;) {
-        const void *header = data + at % RING_BYTES;
+        const void *header = data + at % trace->ring_bytes;
         const void *event = (const char *)header + BPF_RINGBUF_HDR_SZ;
         const uint32_t length = __atomic_load_n((const uint32_t *)header, __ATOMIC_ACQUIRE);
 

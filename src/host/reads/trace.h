@@ -14,6 +14,7 @@
 struct trace {
     int maps[TRACE_MAPS], programs[TRACE_POINTS], links[TRACE_POINTS];
     void *consumer, *producer; /* the mappings of the ring */
+    uint32_t ring_bytes;
 };
 
 /* `process`: its open /proc/PID. The trace ends with trace_free(), or with this process. Error:

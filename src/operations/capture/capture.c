@@ -169,6 +169,9 @@ static uint64_t freeze_deadline(void *context)
     /* A capture that makes progress is not aborted: every byte that has been saved, or that is
      * still on a GPU, extends the limit. */
     end += bytes / CAPTURE_SLOWEST_COPY;
+    /* A server is worth more than its snapshot. */
+    if (capture->request->leave_running)
+        return end;
     /* What is sent while the tree is saved shows progress only if saving it waits for that. */
     return capture->uploads || (stream && *shard_stream_waits(stream) > 0)
                ? capture_extend_deadline(capture, end)

@@ -67,6 +67,7 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .entered = source->namespace_pid ? capture_criu_location(source).kinds : 0,
         .store = store_staging_directory(request->store),
         .streams = !store_directory(request->store),
+        .awake_free_memory = capture->series ? capture->series->awake_free_memory : 0,
         .container_file_bytes = source->container && !request->exclusions
                                     ? capture_container_file_bytes(source->container)
                                     : 0,
@@ -113,6 +114,7 @@ int capture_check_source(struct capture *capture, struct error *error)
         r = capture_run_preflight(capture, &report, error);
     if (r == 0)
         r = preflight_report_error(&report, error);
+    capture->spare_memory = report.spare_memory;
     if (r == 0)
         r = capture_check_own_files(capture, error);
     if (r == 0)

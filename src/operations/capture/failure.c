@@ -5,9 +5,23 @@
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "base/proc/ending.h"
+#include "data/pack/write/stream.h"
+#include "data/store/store.h"
 #include "operations/capture/steps.h"
 
 enum { SHORT_LIFE_MSEC = 100 };
+
+static void blame_slow_upload(const struct capture *capture, struct error *error)
+{
+    const struct shard_stream *stream = snapshot_writer_stream(capture->snapshot.writer);
+    CLEANUP(free_ptr) char *before = text_copy(error->message);
+    CLEANUP(free_ptr) char *sent = text_bytes(store_traffic(capture->request->store).sent);
+
+    if (stream && *shard_stream_waits(stream) > 0)
+        (void)error_set(error, "frozen-too-long", 0,
+                        "%s, because it had to wait for the upload, which has sent only %s", before,
+                        sent);
+}
 
 int capture_explain_failure(const struct capture *capture, int result, struct error *error)
 {
@@ -23,6 +37,8 @@ int capture_explain_failure(const struct capture *capture, int result, struct er
         error_move(error, &cause);
         return r;
     }
+    if (error_is(error, "frozen-too-long") && capture->snapshot.writer)
+        blame_slow_upload(capture, error);
     if (source->tree.count == 0 || capture_source_runs(source) ||
         (!text_starts_with(error->code, "criu-") && !error_is(error, "process-gone")))
         return result;

@@ -61,8 +61,9 @@ struct preflight_request {
     /* To estimate the size of the snapshot, in bytes: memory on all GPUs, and files of the
      * container that are saved. */
     uint64_t device_memory, container_file_bytes;
-    bool device_memory_staged; /* device memory is copied to host memory first */
-    bool device_memory_stored; /* the driver writes it to files, which no stream can replace */
+    uint64_t awake_free_memory; /* before hooks made the tree free some; 0: there were none */
+    bool device_memory_staged;  /* device memory is copied to host memory first */
+    bool device_memory_stored;  /* the driver writes it to files, which no stream can replace */
 
     const struct cuda_group *cuda; /* all processes with CUDA state; NULL: unknown */
     const char *driver_version;    /* of this machine, such as "580.65.06"; NULL or "": unknown */
@@ -86,7 +87,8 @@ struct preflight_finding {
 struct preflight_report {
     struct preflight_finding *findings; /* refusals first, then warnings, then notes */
     size_t count;
-    size_t omitted; /* number of further findings with codes that already have many */
+    size_t omitted;        /* number of further findings with codes that already have many */
+    uint64_t spare_memory; /* bytes that are free beyond what a checkpoint needs */
 };
 
 #define PREFLIGHT_REPORT_INIT ((struct preflight_report){0})

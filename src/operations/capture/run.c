@@ -2,6 +2,7 @@
 /* A whole checkpoint: the hooks that prepare its source, its attempts, and the wake. */
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
+#include "base/proc/cgroups.h"
 #include "data/format/layout.h"
 #include "data/store/store.h"
 #include "operations/capture/services.h"
@@ -65,8 +66,10 @@ static int run_hooks_of_source(const struct capture_request *request, struct cap
     if (r == 0)
         r = capture_find_services(request, error);
     /* An engine takes as much again when it wakes, without looking at what is free. */
-    if (r == 0 && source_hooks_may_pause(series->hooks))
+    if (r == 0 && source_hooks_may_pause(series->hooks)) {
+        series->awake_free_memory = memory_usable();
         r = capture_gpus_measure(series->root, &series->awake_memory, error);
+    }
     if (r == 0)
         r = source_hooks_prepare(series->hooks, error);
     if (r == 0)

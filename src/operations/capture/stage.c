@@ -90,6 +90,7 @@ static int start_sending(struct capture *capture, struct error *error)
     const struct progress progress = phases_progress(request->reporter);
     const struct packer_source source = {.bytes = capture_memory_estimate(&capture->source.tree) +
                                                   capture->gpus.memory,
+                                         .spare_memory = capture->spare_memory,
                                          .continues = request->leave_running};
     int r;
 

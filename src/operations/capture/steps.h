@@ -54,11 +54,12 @@ struct capture_snapshot {
 
 /* What the attempts of one checkpoint share (run.c). */
 struct capture_series {
-    struct source_hooks *hooks; /* NULL: it has none, and the next four are unused */
+    struct source_hooks *hooks; /* NULL: it has none, and the next five are unused */
     struct phases phases;       /* of the hooks */
     pid_t root;                 /* of the source that they have prepared */
     int lock;                   /* of that source, from before the hooks until it is awake */
     json_t *awake_memory;       /* on its GPUs before that (capture_gpus_measure()), or NULL */
+    uint64_t awake_free_memory; /* memory_usable() at that time, or 0 */
     bool expects_connections;   /* an earlier attempt failed because of a busy connection */
     /* Another attempt may follow this one: after any transient failure; after one by a probe; after
      * one by a process that was ending. */
@@ -87,6 +88,7 @@ struct capture {
     json_t *environment_names; /* of the main process (operations/capture/environment.h), or NULL */
     json_t *resources;         /* host/state/resources.h, or NULL */
     json_t *hub_connections;   /* operations/capture/preflight.h, or NULL */
+    uint64_t spare_memory;     /* operations/capture/preflight.h */
     bool uploads;              /* all files are sealed, and only the store has work left */
     bool complete;             /* the snapshot is published, and stays */
     bool before_hooks;         /* only a check, of a source that is not prepared yet */

@@ -257,7 +257,7 @@ static int prepare_pack_set(struct blobs *blobs, enum blobs_purpose purpose, str
     blobs->cached = blobs->cache && !set->avoids_disk && !packs_find_uncached(blobs);
     if (purpose == BLOBS_RESTORE && !blobs->cache) {
         const uint64_t wanted = (uint64_t)copy_threads(0) * TEMPORARY_BYTES;
-        const uint64_t affordable = blob_affordable_memory();
+        const uint64_t affordable = blobs_affordable_memory(blobs);
 
         set->temporary =
             cache_open_temporary(MIN(MIN(wanted, TEMPORARY_BYTES_MAXIMUM), affordable));

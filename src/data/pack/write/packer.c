@@ -20,10 +20,7 @@
 #include "data/pack/write/pending-pack.h"
 #include "data/pack/write/pipeline.h"
 
-enum {
-    INTERRUPT_CHECK_MSEC = 100,
-    STREAM_LEAD_BYTES = 2 * INPUT_RANGE_BYTES, /* more than the packer needs for a range */
-};
+enum { INTERRUPT_CHECK_MSEC = 100 };
 
 struct packer {
     struct pipeline_setup setup;
@@ -80,6 +77,16 @@ static int start_leaf(struct packer *packer, int directory, struct error *error)
     return leaf_start(pipeline_run, setup, LEAF_DIES_WITH_PARENT, &packer->leaf, error);
 }
 
+static int start_for_files(struct packer *packer, int directory, uint64_t bytes,
+                           struct error *error)
+{
+    const uint64_t usable = memory_usable();
+
+    packer->setup.budget =
+        packer_budget_divide(usable - MIN(usable, packer_least_memory(bytes)), false);
+    return start_leaf(packer, directory, error);
+}
+
 int packer_follow(struct packer *packer, int directory, const struct packer_source *source,
                   struct shard_stream **ret_stream, struct error *error)
 {
@@ -88,9 +95,8 @@ int packer_follow(struct packer *packer, int directory, const struct packer_sour
 
     setup->idle = source->continues;
     setup->expected_bytes = source->bytes;
-    setup->memory_reserve = source->continues ? memory_usable() / 2 : 0;
-    setup->stream = shard_stream_new(&(struct stream_limits){
-        .lead = STREAM_LEAD_BYTES, .memory = setup->memory_reserve, .spills = source->continues});
+    setup->budget = packer_budget_divide(source->spare_memory, source->continues);
+    setup->stream = shard_stream_new(&setup->budget.stream);
     if (!setup->stream)
         return error_set(error, "out-of-memory", ENOMEM, "No memory to send a snapshot");
     r = start_leaf(packer, directory, error);
@@ -190,7 +196,7 @@ static int send_snapshot(struct packer *packer, int directory, const struct mani
     CLEANUP(upload_body_done) struct upload_body body = UPLOAD_BODY_INIT;
     const bool follows = packer->leaf.pid > 0 && !packer->objects;
     uint64_t total = 0;
-    int r = follows ? 0 : start_leaf(packer, directory, error);
+    int r = follows ? 0 : start_for_files(packer, directory, manifest->bytes, error);
 
     if (r == 0)
         r = upload_body_from(text, strlen(text), &body, error);

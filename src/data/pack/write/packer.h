@@ -83,9 +83,13 @@ void packer_set_parent_search(struct packer *packer, parent_search *search, void
  * digest, instead of only being looked up. "snapshot-damaged" if a wrong one can't be replaced. */
 void packer_distrust_store(struct packer *packer);
 
+/* Returns the memory without which a packer can't send a snapshot of `bytes` (budget.c). */
+uint64_t packer_least_memory(uint64_t bytes);
+
 /* What is known about a checkpoint before it begins. */
 struct packer_source {
-    uint64_t bytes; /* an estimate of its snapshot */
+    uint64_t bytes;        /* an estimate of its snapshot */
+    uint64_t spare_memory; /* free beyond all that it needs, packer_least_memory() included */
     /* It runs again as soon as it is saved. So its shards may be far ahead of the packer. Unless
      * they have to wait, the work takes only processors that nothing else wants, until
      * packer_raise_priority() or packer_finish(). */

@@ -13,9 +13,9 @@
 #include "base/basic/error-packet.h"
 #include "base/basic/file.h"
 #include "base/basic/ipc.h"
+#include "base/basic/leaf.h"
 #include "base/basic/text.h"
 #include "base/proc/cgroups.h"
-#include "data/copy/engine.h"
 #include "data/copy/thread-pool.h"
 #include "data/pack/write/range-queue.h"
 #include "data/pack/write/uploader.h"
@@ -125,10 +125,10 @@ static void follow_free_memory(struct pipeline *pipeline)
     const struct pipeline_setup *setup = pipeline->setup;
     uint64_t usable;
 
-    if (setup->memory_reserve == 0 || clock_now_usec() < pipeline->memory_usec)
+    if (setup->budget.stream.memory == 0 || clock_now_usec() < pipeline->memory_usec)
         return;
     usable = memory_usable();
-    shard_stream_limit_growth(setup->stream, usable - MIN(usable, setup->memory_reserve));
+    shard_stream_limit_growth(setup->stream, usable - MIN(usable, setup->budget.left_free));
     pipeline->memory_usec = clock_now_usec() + MEMORY_POLL_USEC;
 }
 
@@ -344,15 +344,16 @@ static int start_pipeline(struct pipeline *pipeline, struct pipeline_setup *setu
 
     if (r < 0)
         return r;
-    parents_limit(&pipeline->parents, UINT64_MAX);
+    /* In memory, a table takes as many times its size as the snapshot must have for it. */
+    parents_limit(&pipeline->parents, setup->budget.parents);
     pipeline->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (pipeline->event < 0)
         return error_set(error, "system", errno, "Can't create an eventfd");
     r = thread_pool_start(pipeline->threads, setup->idle, pipeline->event, run_chunk_job, setup,
                           &pipeline->chunkers, error);
     return r < 0 ? r
-                 : uploader_start(setup, &pipeline->plan, pipeline->threads, pipeline->event,
-                                  &pipeline->uploader, error);
+                 : uploader_start(setup, &pipeline->plan, pipeline->event, &pipeline->uploader,
+                                  error);
 }
 
 static void pipeline_done(struct pipeline *pipeline)
@@ -377,7 +378,7 @@ int pipeline_run(int socket, void *context)
                                 .socket = socket,
                                 .event = -1,
                                 .queue = range_queue_new(),
-                                .threads = copy_threads(0)};
+                                .threads = setup->budget.threads};
     CLEANUP(upload_body_done) struct upload_body list = UPLOAD_BODY_INIT;
     CLEANUP(error_done) struct error error = ERROR_INIT;
     struct error_packet answer;
@@ -388,6 +389,8 @@ int pipeline_run(int socket, void *context)
     fd_close_others(STDERR_FILENO + 1,
                     (const int[]){socket, setup->directory, transfer_fd(setup->transfer)}, 3);
     (void)prctl(PR_SET_NAME, "stasis-packer");
+    /* If memory runs out all the same, that has to cost the snapshot and not the source. */
+    leaf_offer_to_oom_killer();
     r = start_pipeline(&pipeline, setup, &error);
     if (r == 0)
         r = run_phases(&pipeline, &error);

@@ -4,8 +4,8 @@
 
 #include <stdatomic.h>
 
+#include "data/pack/write/budget.h"
 #include "data/pack/write/packer.h"
-#include "data/pack/write/stream.h"
 
 struct pipeline_setup {
     struct transfer *transfer;
@@ -16,11 +16,11 @@ struct pipeline_setup {
     void *search_context;
     int directory;
     bool distrusts; /* see packer_distrust_store() */
+    struct packer_budget budget;
     /* These are set by packer_follow(). */
     struct shard_stream *stream;
     bool idle;
     uint64_t expected_bytes;
-    uint64_t memory_reserve; /* that the stream leaves free; 0: it takes no free memory */
     /* In shared memory: bytes of files that need no sending, because they are zero, the store has
      * them, or compression has saved them. */
     atomic_uint_least64_t *skipped;

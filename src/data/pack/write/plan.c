@@ -49,12 +49,14 @@ enum chunk_size plan_chunk_size(const struct pack_plan *plan)
 
 /* --- new packs --- */
 
+uint64_t plan_pack_bytes(uint64_t packed)
+{
+    return MIN(MAX(packed / PACKED_SHARE, PACK_BYTES_FIRST), PACK_BYTES_MAXIMUM);
+}
+
 static uint64_t choose_pack_bytes(const struct pack_plan *plan)
 {
-    const uint64_t bytes =
-        MIN(MAX(plan->packed / PACKED_SHARE, PACK_BYTES_FIRST), PACK_BYTES_MAXIMUM);
-
-    return MIN(bytes, MAX(plan->left / LEFT_SHARE, PACK_BYTES_LAST));
+    return MIN(plan_pack_bytes(plan->packed), MAX(plan->left / LEFT_SHARE, PACK_BYTES_LAST));
 }
 
 static int close_pending_pack(struct pack_plan *plan, struct pending_pack *pending)

@@ -49,6 +49,8 @@ struct pack_plan {
 };
 
 enum chunk_size plan_chunk_size(const struct pack_plan *plan);
+/* Returns the most that a pack has, after so many bytes have gone into others. */
+uint64_t plan_pack_bytes(uint64_t packed);
 
 /* Takes the ranges in the order of the queue. Returns 1 if the chunk size has changed since this
  * one was cut. It has corrected the range then, which has to be cut and passed again. */

@@ -6,26 +6,23 @@
 #include <sys/param.h>
 
 #include "base/basic/cleanup.h"
-#include "base/proc/cgroups.h"
 
 enum {
     FILES_OF_THREAD = 16,
     FILES_MINIMUM = 40, /* a store is slow on each connection */
-    FILES_SCARCE = 2,
-    MEMORY_SHARE = 4,
 };
 
-struct spool spool_for_threads(unsigned threads)
+struct spool spool_for_threads(unsigned threads, uint64_t memory)
 {
     return (struct spool){
         .wanted = MIN(MAX(threads * FILES_OF_THREAD, FILES_MINIMUM), SPOOL_FILES_MAXIMUM),
-        .memory = memory_usable() / MEMORY_SHARE,
+        .memory = memory,
         .largest = 1};
 }
 
 unsigned spool_capacity(const struct spool *spool)
 {
-    return (unsigned)MIN(spool->wanted, MAX(spool->memory / spool->largest, FILES_SCARCE));
+    return (unsigned)MIN(spool->wanted, MAX(spool->memory / spool->largest, SPOOL_FILES_SCARCE));
 }
 
 int spool_take(struct spool *spool, uint64_t bytes, int *ret_fd, struct error *error)

@@ -11,7 +11,7 @@
 
 #include "base/basic/error.h"
 
-enum { SPOOL_FILES_MAXIMUM = 256 };
+enum { SPOOL_FILES_SCARCE = 2, SPOOL_FILES_MAXIMUM = 256 };
 
 struct spool {
     unsigned wanted; /* files, if there is memory for them */
@@ -22,9 +22,9 @@ struct spool {
     unsigned unused_count;
 };
 
-/* For so many threads that encode. It takes at most a quarter of the free memory. */
-struct spool spool_for_threads(unsigned threads);
-/* Returns how many packs it takes at a time, which is at least two. */
+/* For so many threads that encode. It takes at most `memory` bytes. */
+struct spool spool_for_threads(unsigned threads, uint64_t memory);
+/* Returns how many packs it takes at a time, which is at least SPOOL_FILES_SCARCE in any case. */
 unsigned spool_capacity(const struct spool *spool);
 /* Returns 1 and a file for a pack of up to `bytes`, which may have old contents. 0: there is no
  * room until a file is returned. "system". */

@@ -29,6 +29,7 @@ enum {
     STORE_TRIAL_USEC = 250000, /* of waiting, before the disk is compared with the store */
     DISK_ADVANTAGE = 2,        /* it has to write the bytes and read them again */
     FREE_PERCENT = 20,         /* of the file system stay free: kubelet evicts pods below 15 */
+    PUNCH_BYTES = 16 << 20,
     MASK_BITS = 64,
     CACHE_LINE_BYTES = 64,
 };
@@ -42,6 +43,7 @@ struct streamed_shard {
      */
     uint64_t waited_usec, taken_then;
     uint64_t disk_usec, disk_bytes;
+    uint64_t punched; /* the file has no data before this offset */
 };
 
 /* Only the parts that are used take memory. */
@@ -195,7 +197,7 @@ static bool choose_block(const struct shard_stream *stream, struct streamed_shar
     if (shard->length - shard->released >= (uint64_t)(SHARD_BLOCKS - 1) * BLOCK_BYTES)
         return false;
     if (take_free_block(state, ret_block) ||
-        take_new_block(stream, is_needed ? UINT64_MAX : state->memory, ret_block))
+        take_new_block(stream, is_needed ? stream->limits.maximum : state->memory, ret_block))
         return true;
     *ret_block = IN_FILE;
     if (is_needed)
@@ -224,6 +226,18 @@ static int await_block(const struct shard_stream *stream, unsigned number, int f
     return 0;
 }
 
+/* Without this, a file would in the end have all that has passed through it. */
+static void punch_released_bytes(struct streamed_shard *shard, int fd)
+{
+    const uint64_t released = shard->released;
+
+    if (released < shard->punched + PUNCH_BYTES)
+        return;
+    (void)fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)shard->punched,
+                    (off_t)(released - shard->punched));
+    shard->punched = released;
+}
+
 /* A full block is written to the disk at once. Only that shows its speed, and the page cache would
  * take memory that is not free. */
 static int append_to_file(struct streamed_shard *shard, int fd, const void *data, size_t length)
@@ -236,6 +250,7 @@ static int append_to_file(struct streamed_shard *shard, int fd, const void *data
                               SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
     shard->disk_usec += clock_now_usec() - begun;
     shard->disk_bytes += length;
+    punch_released_bytes(shard, fd);
     return r;
 }
 
@@ -341,5 +356,6 @@ void shard_stream_trim(struct shard_stream *stream)
 
 void shard_stream_limit_growth(struct shard_stream *stream, uint64_t more)
 {
-    stream->state->memory = (uint64_t)stream->state->touched * BLOCK_BYTES + more;
+    stream->state->memory =
+        MIN((uint64_t)stream->state->touched * BLOCK_BYTES + more, stream->limits.memory);
 }

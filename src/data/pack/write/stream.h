@@ -5,8 +5,9 @@
  * an object store needs no room for its snapshot, and the files of its shards are only holes.
  *
  * A writer waits while the packer has enough of its shard to do. Only for a source that continues
- * does it pay to be further ahead. Its writers also take half of the free memory, and after that
- * the file of their shard, if the disk is faster than the store.
+ * does it pay to be further ahead. Its writers also take more memory, and after that the file of
+ * their shard, if the disk is faster than the store. Where memory is scarce, even the bytes that
+ * the packer needs to go on pass through the file.
  *
  * There is no lock, so any of the processes may be killed at any time.
  */
@@ -22,9 +23,10 @@
 struct shard_stream;
 
 struct stream_limits {
-    uint64_t lead;   /* bytes of each shard that may wait for the packer in any case */
-    uint64_t memory; /* for more than that, in all shards together */
-    bool spills;     /* the files may take still more */
+    uint64_t lead;    /* bytes of each shard that may wait for the packer in any case */
+    uint64_t memory;  /* for more than that, in all shards together */
+    uint64_t maximum; /* of all memory, with that of the leads */
+    bool spills;      /* the files may take more than the leads */
 };
 
 /* The stream is shared with processes that start later. NULL: memory is exhausted. */
@@ -62,5 +64,6 @@ void shard_stream_release(struct shard_stream *stream, unsigned shard, uint64_t 
 /* Returns the memory of released bytes to the system. For any thread, when nothing is written any
  * more. */
 void shard_stream_trim(struct shard_stream *stream);
-/* Changes `memory` of the limits to what the blocks have now, and `more`. */
+/* Changes `memory` of the limits to what the blocks have now, and `more`. It never grows beyond its
+ * first value. */
 void shard_stream_limit_growth(struct shard_stream *stream, uint64_t more);

@@ -86,9 +86,10 @@ static void run_cache_job(void *context, struct pool_job *job)
         cache_miss_pack(setup->cache);
 }
 
-int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, unsigned threads,
-                   int event, struct uploader **ret_uploader, struct error *error)
+int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, int event,
+                   struct uploader **ret_uploader, struct error *error)
 {
+    const unsigned threads = setup->budget.threads;
     struct uploader *uploader = *ret_uploader = allocate(sizeof *uploader);
     int r;
 
@@ -96,7 +97,7 @@ int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, u
                                   .encoding = {.directory = setup->directory, .key = setup->key},
                                   .plan = plan,
                                   .event = event,
-                                  .spool = spool_for_threads(threads),
+                                  .spool = spool_for_threads(threads, setup->budget.spool),
                                   .threads = threads,
                                   .requested = json_object()};
     r = transfer_channel_new(setup->transfer, &uploader->channel, error);

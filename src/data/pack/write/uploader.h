@@ -11,10 +11,10 @@
 
 struct uploader;
 
-/* The arguments must outlive it. `threads` encode. `event` is a non-blocking eventfd(2) for all
+/* The arguments must outlive it. `event` is a non-blocking eventfd(2) for all
  * thread pools of the process. The caller frees the uploader, also after a failure. */
-int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, unsigned threads,
-                   int event, struct uploader **ret_uploader, struct error *error);
+int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, int event,
+                   struct uploader **ret_uploader, struct error *error);
 
 /* See packer_raise_priority(). */
 void uploader_raise_priority(struct uploader *uploader);

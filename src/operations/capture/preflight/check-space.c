@@ -28,6 +28,15 @@ static bool read_file_system(const char *store, struct statvfs *ret_space, struc
     return true;
 }
 
+bool store_is_in_memory(const struct preflight_request *request)
+{
+    struct statvfs space;
+    struct statfs kind;
+
+    return request->store && read_file_system(request->store, &space, &kind) &&
+           kind.f_type == TMPFS_MAGIC;
+}
+
 /* Returns whether files take as much space as they have data. Others may compress them, or are on a
  * server that does. */
 static bool stores_data_as_is(const struct statfs *kind)
@@ -82,18 +91,6 @@ static void check_store(struct inspection *inspection)
     }
 }
 
-static void check_staging(struct inspection *inspection)
-{
-    uint64_t available = memory_available();
-    CLEANUP(free_ptr) char *needed_text = text_bytes(inspection->request->device_memory);
-    CLEANUP(free_ptr) char *available_text = text_bytes(available);
-
-    if (inspection->request->device_memory_staged && inspection->request->device_memory > available)
-        finding_add(inspection, "host-memory", PREFLIGHT_WARN, NULL, NULL,
-                    "%s of device memory are copied through host memory, of which %s are available",
-                    needed_text, available_text);
-}
-
 static void check_rehearsal(struct inspection *inspection)
 {
     uint64_t available = memory_available(), needed;
@@ -121,5 +118,4 @@ void check_space(struct inspection *inspection)
     if (inspection->request->rehearsal)
         check_rehearsal(inspection);
     check_store(inspection);
-    check_staging(inspection);
 }

@@ -87,6 +87,9 @@ bool inspected_has_plain_root(const struct inspected *inspected);
 /* Returns whether the process is known to have CUDA state. */
 bool inspection_has_cuda(const struct inspection *inspection, pid_t pid);
 
+/* Returns whether the directory of the store is in a tmpfs (check-space.c). */
+bool store_is_in_memory(const struct preflight_request *request);
+
 /* Returns "1234 (bash)", or "1234" if the process has ended. The caller frees it. */
 char *describe_process_id(pid_t pid);
 
@@ -122,6 +125,7 @@ void check_resources(struct inspection *inspection);
 void check_outside(struct inspection *inspection);
 void check_gpus(struct inspection *inspection);
 void check_space(struct inspection *inspection);
+void check_memory(struct inspection *inspection);
 void check_labels(struct inspection *inspection);
 void check_user_mapping(struct inspection *inspection);
 

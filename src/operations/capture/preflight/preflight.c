@@ -12,11 +12,12 @@ static void (*const checks[])(struct inspection *inspection) = {
     check_lost_state,   check_outside,         check_gpus,         check_space,
     check_socket_files, check_mounts,          check_queues,       check_container_end,
     check_resources,    check_container_files, check_writes,       check_labels,
-    check_user_mapping, check_counts,          check_uprobes,
+    check_user_mapping, check_counts,          check_uprobes,      check_memory,
 };
 
 static void (*const lasting_checks[])(struct inspection *inspection) = {
-    check_machine, check_namespaces, check_container_files, check_labels, check_user_mapping,
+    check_machine, check_namespaces,   check_container_files,
+    check_labels,  check_user_mapping, check_memory,
 };
 
 static void run_checks(struct inspection *inspection)

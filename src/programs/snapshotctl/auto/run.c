@@ -208,7 +208,7 @@ static bool program_has_ended(const struct error *failure)
 static bool failure_counts(const struct auto_start *start, const struct attempt *attempt)
 {
     static const char *const excused[] = {"auto-other-source", "interrupted", "auto-connected",
-                                          "file-changed", NULL};
+                                          "file-changed",      "host-memory", NULL};
     const struct error *failure = &attempt->failure;
     const bool is_excused = program_has_ended(failure) || error_is_one_of(failure, excused);
 

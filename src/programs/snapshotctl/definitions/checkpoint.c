@@ -157,9 +157,11 @@ static const struct option_definition checkpoint_options[] = {
      .type = VALUE_DURATION,
      .initial = "60",
      .help = "Cancel the checkpoint if it freezes the workload for longer",
-     .more = "The limit grows by one second for each 32 MB saved, so that large workloads do not "
-             "exceed it. A separate limit of the same length applies to locking the GPUs, and to a "
-             "copy of GPU memory that makes no progress.",
+     .more =
+         "The limit grows by one second for each 32 MB saved, so that large workloads do not "
+         "exceed it. Without --leave-running, an upload that makes progress is not cancelled. A "
+         "separate limit of the same length applies to locking the GPUs, and to a copy of GPU "
+         "memory that makes no progress.",
      .example = "snapshotctl checkpoint llama --timeout 90s"},
     {.name = "keep-logs",
      .type = VALUE_FLAG,

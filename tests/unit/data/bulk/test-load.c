@@ -248,11 +248,11 @@ static void many_reads_are_in_flight(void **state)
     (void)state;
     make_scene(256, MIB, EXTENT_PLAIN);
     assert_int_equal(load_scene(&plain_sink, 2, NULL), 0);
-    assert_true(scene.first_reads >= blob_remote_window(2).reads / 2);
+    assert_true(scene.first_reads >= blob_remote_window(scene.bulk.blobs, 2).reads / 2);
     expect_all_written();
     make_scene(128, 2 * MIB, EXTENT_PLAIN);
     assert_int_equal(load_scene(&buffer_sink, 2, NULL), 0);
-    assert_true(scene.first_reads >= blob_remote_window(2).reads / 2);
+    assert_true(scene.first_reads >= blob_remote_window(scene.bulk.blobs, 2).reads / 2);
     expect_all_written();
 }
 

@@ -184,7 +184,8 @@ static bool stream_shard(struct scene *scene, bool store_answers)
     int waits = 0;
 
     if (!scene->stream)
-        scene->stream = shard_stream_new(&(struct stream_limits){.lead = 2 * INPUT_RANGE_BYTES});
+        scene->stream = shard_stream_new(
+            &(struct stream_limits){.lead = 2 * INPUT_RANGE_BYTES, .maximum = UINT64_MAX});
     write_shard(scene);
     for (size_t done; (done = shard_stream_length(scene->stream, 0)) < scene->bytes;) {
         assert_int_equal(shard_stream_append(scene->stream, 0, -1, scene->data + done,

@@ -90,15 +90,24 @@ static int write_pieces(void *context, const struct progress *progress, struct e
     return r;
 }
 
-static void start_writers(struct bench *bench, const struct stream_limits *limits)
+static void start_writers_of(struct bench *bench, struct shard_stream *stream)
 {
-    bench->stream = shard_stream_new(limits);
+    bench->stream = stream;
     shard_stream_watch(bench->stream, bench->packer[0]);
     for (struct writer *writer = bench->writers; writer < bench->writers + SHARDS; writer++) {
         writer->stream = bench->stream;
         assert_int_equal(
             helper_start(write_pieces, writer, HELPER_IS_SILENT, &writer->helper, NULL), 0);
     }
+}
+
+/* The leads get all the memory that they want. */
+static void start_writers(struct bench *bench, const struct stream_limits *limits)
+{
+    struct stream_limits own = *limits;
+
+    own.maximum = UINT64_MAX;
+    start_writers_of(bench, shard_stream_new(&own));
 }
 
 /* Returns when the shards have so many bytes, and their writers have waited again after that. */
@@ -160,13 +169,33 @@ static void test_writers_wait_for_the_packer(void **state)
 static void test_free_memory_lets_them_go_on(void **state)
 {
     struct bench *bench = *state;
+    struct shard_stream *stream = shard_stream_new(
+        &(struct stream_limits){.lead = LEAD, .memory = 24 * MIB, .maximum = UINT64_MAX});
 
-    start_writers(bench, &(struct stream_limits){.lead = LEAD});
+    shard_stream_limit_growth(stream, 0);
+    start_writers_of(bench, stream);
     await_standstill(bench, (uint64_t)SHARDS * LEAD);
-    shard_stream_limit_growth(bench->stream, 10 * MIB);
+    shard_stream_limit_growth(stream, 10 * MIB);
     await_standstill(bench, (uint64_t)SHARDS * LEAD + 10 * MIB);
+    shard_stream_limit_growth(stream, 100 * MIB);
+    await_standstill(bench, 24 * MIB);
     read_and_release_all(bench);
     assert_int_equal(measure_files(bench), 0);
+}
+
+static void test_without_memory_the_leads_pass_through_the_files(void **state)
+{
+    struct bench *bench = *state;
+    struct stat st;
+
+    start_writers_of(bench, shard_stream_new(&(struct stream_limits){.lead = LEAD}));
+    await_standstill(bench, (uint64_t)SHARDS * LEAD);
+    assert_int_equal(measure_files(bench), (uint64_t)SHARDS * LEAD);
+    read_and_release_all(bench);
+    /* The first byte was released long ago. */
+    assert_int_equal(fstat(bench->writers[0].fd, &st), 0);
+    assert_int_equal(st.st_size, SHARD_BYTES);
+    assert_true(lseek(bench->writers[0].fd, 0, SEEK_DATA) > 0);
 }
 
 static void test_the_disk_takes_what_a_silent_store_does_not(void **state)
@@ -226,6 +255,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_BENCH(test_writers_wait_for_the_packer),
         WITH_BENCH(test_free_memory_lets_them_go_on),
+        WITH_BENCH(test_without_memory_the_leads_pass_through_the_files),
         WITH_BENCH(test_the_disk_takes_what_a_silent_store_does_not),
         WITH_BENCH(test_only_released_memory_returns_to_the_system),
         WITH_BENCH(test_writers_end_with_the_packer),

@@ -113,7 +113,7 @@ static void install_filter(struct bulk_writer *bulk)
 {
     model_filter_free(STEAL_PTR(filter));
     shard_stream_free(stream);
-    stream = shard_stream_new(&(struct stream_limits){.lead = UINT64_MAX});
+    stream = shard_stream_new(&(struct stream_limits){.lead = UINT64_MAX, .maximum = UINT64_MAX});
     assert_int_equal(model_filter_new(&set, &filter, NULL), 0);
     bulk_writer_set_stream(bulk, stream);
     bulk_writer_set_matcher(bulk, model_filter_matcher(filter));
