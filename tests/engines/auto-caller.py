@@ -378,7 +378,8 @@ def test_a_seccomp_filter_is_named(machine, options):
 
 
 def test_a_container_without_privileges_is_named(machine):
-    expect_unsaved(machine, vllm(), why="[not-root]. Use sudo, or a privileged container", before=["setpriv", "--bounding-set=-sys_admin"])
+    expect_unsaved(machine, vllm(), why="[not-root]. Use sudo, or a privileged container",
+                   before=["setpriv", "--bounding-set=-sys_admin"])
 
 
 def test_a_program_without_a_port_says_by_a_file_that_it_is_ready(machine):

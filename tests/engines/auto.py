@@ -2,6 +2,7 @@
 """`snapshotctl run --auto`: when it saves, restores and removes (docs/reference/flag.md)."""
 import json
 import pathlib
+import re
 import shlex
 import shutil
 
@@ -131,6 +132,17 @@ def test_failed_saves_back_off(machine):
     expect_saved(machine, vllm())
     history.write_text("{damaged")
     expect_restored(machine, vllm())
+
+
+def test_only_a_refused_warm_up_gets_advice(machine):
+    (machine.folder / "faults").write_text("fail /v1/completions\n")
+    for arguments, status, has_advice in (["--test-embeds"], 404, True), (["--test-faults", "faults"], 500, False):
+        start = Start(machine, vllm(*arguments), "--verbose")
+        start.line()
+        start.stop()
+        note, = re.findall(r"note: POST /v1/completions.*", read(start.errors))
+        contains(note, f"status {status}")
+        equal("generates no text" in note, has_advice, note)
 
 
 def test_three_failed_restores_give_a_new_version(machine):

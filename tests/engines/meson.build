@@ -22,6 +22,7 @@ suites += {
   'engines/auto-ready': {'long': true},
   'engines/auto-plain': {'long': true},
   'engines/auto-user': {},
+  'engines/auto-waits': {'long': true},
   'engines/differential': {'long': true, 'slow': true},
   'engines/doctor-report': {},
   'engines/guides': {'long': true},

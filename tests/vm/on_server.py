@@ -67,7 +67,7 @@ def line_of(server, unit):
     """What the flag has printed about the last start of a unit."""
     invocation = await_success(server, f"systemctl show -P InvocationID {unit} | grep .", f"a start of {unit}").strip()
     journal = f"journalctl _SYSTEMD_INVOCATION_ID={invocation} --output cat --follow --lines all 2>&1"
-    line = server.run(f"grep -a -m 1 ^snapshotctl: <(exec {journal})", timeout=TIMEOUT).stdout
+    line = server.run(f"grep -aE -m 1 '^snapshotctl: (started|restored)' <(exec {journal})", timeout=TIMEOUT).stdout
     print(line)
     return line
 

@@ -71,6 +71,7 @@ static int parse_stat_fields(char *cursor, struct process *process)
     process->terminal = (unsigned)values[3];
     process->kernel_thread = values[5] & 0x00200000; /* PF_KTHREAD */
     process->forked = values[5] & 0x40;              /* PF_FORKNOEXEC */
+    process->ticks = values[10] + values[11] + values[12] + values[13];
     process->threads = (unsigned)values[16];
     process->start_time = values[18];
     return 0;

@@ -25,7 +25,8 @@ struct process {
     unsigned pid_depth; /* number of entries in level_pids; 1: same pid namespace as the caller */
     pid_t level_pids[PROCESS_PID_LEVELS]; /* "NSpid": [0] is pid, [pid_depth - 1] is inner_pid */
     uint64_t start_time;                  /* clock ticks since boot */
-    char state;                           /* R S D T t Z X I P */
+    uint64_t ticks; /* of processor time, with the children that it has waited for */
+    char state;     /* R S D T t Z X I P */
     bool kernel_thread;
     bool forked; /* it has not executed a program since its fork(2) */
     unsigned threads;

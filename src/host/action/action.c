@@ -144,7 +144,9 @@ static int judge_answer(struct action_run *run, struct error *error)
     r = error_set(error, missing && !run->attempt.final ? "hook-missing" : "hook-failed", 0,
                   "%s with status %d%s", http ? "The workload answered" : "It ended", status,
                   quote);
-    return run->attempt.final ? -ENOTRECOVERABLE : r;
+    if (run->attempt.final)
+        return -ENOTRECOVERABLE;
+    return http && !missing && status >= 500 ? -EREMOTEIO : r;
 }
 
 /* Its last answer may say why. */
@@ -218,6 +220,16 @@ static void note_long_wait(struct action_run *run, const struct error *failure)
                    (double)run->timeout_usec / 1e6, name, failure->message, failure->code);
 }
 
+static void announce_attempt(const struct action_run *run, const struct error *last)
+{
+    const struct hook_target *target = run->attempt.target;
+    const bool has_status = run->answer.body && action_is(run->attempt.action, "http");
+    CLEANUP(free_ptr) char *name = hook_action_name(run->attempt.action);
+
+    if (target->on_attempt)
+        target->on_attempt(target->context, name, last, has_status ? run->answer.status : 0);
+}
+
 static int repeat_attempts(struct action_run *run, struct error *error)
 {
     const json_t *action = run->attempt.action;
@@ -231,6 +243,7 @@ static int repeat_attempts(struct action_run *run, struct error *error)
     while ((r = pause_before_attempt(run, pause, error)) == 0) {
         CLEANUP(error_done) struct error failure = ERROR_INIT;
 
+        announce_attempt(run, &last);
         r = make_attempt(run, &failure);
         successes = r == 0 ? successes + 1 : 0;
         if (r == 0 && successes >= needed)

@@ -13,6 +13,11 @@
 #include "base/basic/error.h"
 #include "base/basic/reporter.h"
 
+/* Learns of an action before each attempt. `last`: why the one before has failed, or empty.
+ * `status`: of its answer if that was one of HTTP, or 0. */
+typedef void hook_attempt_observer(void *context, const char *name, const struct error *last,
+                                   int status);
+
 /* The running workload that an action is for. Everything is borrowed. */
 struct hook_target {
     pid_t pid; /* root of its process tree; in a container, of the restored tree if it has one */
@@ -24,6 +29,8 @@ struct hook_target {
     const char *socket;     /* a unix socket, which those requests use instead; or NULL */
     const json_t *api_key;  /* where the key for its API is (hook_key_check); or NULL */
     struct reporter *waits; /* learns why an action is repeated for long; or NULL */
+    hook_attempt_observer *on_attempt; /* or NULL */
+    void *context;                     /* for that */
 };
 
 struct hook_answer {
@@ -51,7 +58,8 @@ char *hook_action_name(const json_t *action);
  *   "hook-denied"   it wants a key, or another one
  *   "hook-address"  no socket of the workload listens at the port
  *   "hook-unsafe"   a command can't be limited to the rights of the workload
- *   "hook-failed"   with -ENOTRECOVERABLE, its status is one of `fatal`
+ *   "hook-failed"   with -ENOTRECOVERABLE, its status is one of `fatal`; with -EREMOTEIO, it is
+ *                   another error of the server (5xx)
  *   "hook-timeout", "hook-invalid", "process-gone", "interrupted" */
 int hook_action_run(const struct hook_target *target, const json_t *action,
                     struct hook_answer *ret_answer, struct error *error);

@@ -30,6 +30,7 @@ struct hooks_options {
     bool is_fresh; /* the source has had no traffic */
     bool is_gated; /* and gets none before HOOKS_AWAKE, which a wrong answer therefore prevents */
     bool notes_waits; /* somebody watches, and wants to know why the source is not ready */
+    hook_attempt_observer *on_ready_attempt; /* for the actions of `ready` */
     /* `pid` and `inner_pid`: the first process of the copy, from HOOKS_RUNNING on. */
     void (*on_stage)(void *context, enum hooks_stage stage, pid_t pid, pid_t inner_pid);
     /* May refuse to go on with this recipe (profile_recipe()): when a source is warm, before it is

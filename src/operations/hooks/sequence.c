@@ -172,7 +172,8 @@ bool hook_failure_is_excused(const json_t *action, const struct error *failure)
 int hook_sequence_excuse(const struct hook_sequence *sequence, const json_t *action, int result,
                          struct error *failure)
 {
-    const char *advice = json_member_text(action, "advice");
+    /* Advice is for a request that does not suit the workload, and not for a broken workload. */
+    const char *advice = result == -EREMOTEIO ? "" : json_member_text(action, "advice");
 
     if (result == 0 || !hook_failure_is_excused(action, failure))
         return result;

@@ -123,7 +123,10 @@ int source_hooks_await_ready(struct source_hooks *hooks, struct error *error)
         hook_sequence_new(options, hooks->pid, hooks->recipe, hooks->phases->reporter);
     hooks->sequence.target.config = target.config;
     hooks->sequence.target.waits = options->notes_waits ? hooks->phases->reporter : NULL;
+    hooks->sequence.target.on_attempt = options->on_ready_attempt;
+    hooks->sequence.target.context = options->context;
     r = run_hook(hooks, "ready", "ready", error);
+    hooks->sequence.target.on_attempt = NULL;
     hooks->sequence.target.waits = NULL;
     if (r < 0)
         return error_wrap(error, r, "The workload did not get ready");

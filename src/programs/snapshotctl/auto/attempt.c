@@ -194,14 +194,18 @@ static void handle_attempt_message(struct attempt *attempt)
         end_attempt(attempt, value);
 }
 
-static void attempt_step(struct attempt *attempt)
+/* `timeout_msec`: as for poll(2). */
+static void attempt_step(struct attempt *attempt, int timeout_msec)
 {
+    const int gate_msec = port_gate_timeout(attempt->gate);
     struct pollfd waits[] = {{.fd = attempt->gate->packets, .events = POLLIN},
                              {.fd = attempt->socket, .events = POLLIN},
                              {.fd = attempt->process, .events = POLLIN}};
 
     foreground_wait(attempt->foreground, waits, sizeof waits / sizeof *waits,
-                    port_gate_timeout(attempt->gate));
+                    timeout_msec < 0 || (gate_msec >= 0 && gate_msec < timeout_msec)
+                        ? gate_msec
+                        : timeout_msec);
     if (waits[0].revents || port_gate_timeout(attempt->gate) == 0)
         port_gate_answer(attempt->gate);
     if (attempt->saves && attempt->gate->has_leaked)
@@ -217,13 +221,22 @@ static void attempt_step(struct attempt *attempt)
 void attempt_await_result(struct attempt *attempt)
 {
     while (!attempt->has_ended)
-        attempt_step(attempt);
+        attempt_step(attempt, -1);
+}
+
+bool attempt_await_result_for(struct attempt *attempt, unsigned seconds)
+{
+    const uint64_t end = clock_now_usec() + (uint64_t)seconds * 1000000;
+
+    for (uint64_t now; !attempt->has_ended && (now = clock_now_usec()) < end;)
+        attempt_step(attempt, (int)((end - now) / 1000) + 1);
+    return attempt->has_ended;
 }
 
 void attempt_await_exit(struct attempt *attempt)
 {
     while (attempt->process >= 0)
-        attempt_step(attempt);
+        attempt_step(attempt, -1);
 }
 
 void attempt_done(struct attempt *attempt)

@@ -16,6 +16,7 @@
 enum attempt_stage {
     ATTEMPT_BEGUN,
     ATTEMPT_WAITING, /* for the source to get ready: from here on, the attempt may delay it */
+    ATTEMPT_READY,
     ATTEMPT_WARM,
     ATTEMPT_PREPARED, /* the source may be unfit to serve */
     ATTEMPT_AWAKE,    /* it serves again */
@@ -66,6 +67,9 @@ void attempt_start(struct attempt *attempt, unsigned flags, attempt_function *fu
 
 /* Serves the gate and the foreground until `has_ended`. Opens the gate at ATTEMPT_AWAKE. */
 void attempt_await_result(struct attempt *attempt);
+
+/* The same for a limited time. Returns `has_ended`. */
+bool attempt_await_result_for(struct attempt *attempt, unsigned seconds);
 
 /* The same until the child has exited. */
 void attempt_await_exit(struct attempt *attempt);

@@ -190,6 +190,19 @@ char *auto_outcome_format(const struct auto_outcome *outcome, const char *state,
     return line.data ? line.data : text_copy("");
 }
 
+char *auto_outcome_format_wait(const char *action, uint16_t port, const struct error *reason)
+{
+    struct buffer line = BUFFER_INIT(OUTCOME_MAXIMUM);
+
+    (void)buffer_printf(&line, "snapshotctl: waiting for ");
+    append_flat(&line, *action ? action : "the program");
+    if (port > 0)
+        (void)buffer_printf(&line, " on port %u", port);
+    append_reason(&line, "Not ready", reason->code, reason->message, REASON_BYTES);
+    append_hint(&line, reason->code);
+    return line.data ? line.data : text_copy("");
+}
+
 void auto_outcome_done(struct auto_outcome *outcome)
 {
     error_done(&outcome->not_restored);

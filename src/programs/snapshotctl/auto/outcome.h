@@ -31,4 +31,7 @@ struct auto_outcome {
  * at the end. The caller frees the text. */
 char *auto_outcome_format(const struct auto_outcome *outcome, const char *state, bool verbose);
 
+/* The line about a start that does not get ready. `action` may be "", and `port` 0. */
+char *auto_outcome_format_wait(const char *action, uint16_t port, const struct error *reason);
+
 void auto_outcome_done(struct auto_outcome *outcome);

@@ -18,6 +18,7 @@
 #include "programs/snapshotctl/auto/notify.h"
 #include "programs/snapshotctl/auto/outcome.h"
 #include "programs/snapshotctl/auto/rights.h"
+#include "programs/snapshotctl/auto/stall.h"
 #include "programs/snapshotctl/auto/watch.h"
 #include "programs/snapshotctl/auto/work.h"
 #include "programs/snapshotctl/launch.h"
@@ -72,12 +73,14 @@ static char *format_outcome(struct auto_start *start)
     return auto_outcome_format(outcome, start->state, start->request->invocation->verbose);
 }
 
-static void print_outcome(struct auto_start *start)
+/* Frees the line. NULL: there is none. */
+static void print_line(struct auto_start *start, char *line)
 {
-    CLEANUP(free_ptr) char *line = format_outcome(start);
-
+    if (!line)
+        return;
     foreground_print(&start->foreground, line);
     notify_status(line);
+    free(line);
 }
 
 /* After a failed restore. `version`: 0 if there was none. */
@@ -140,7 +143,7 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
     outcome->version = attempt_number(&attempt, "version");
     start->run = watch_begin(start->state, name, outcome->version);
     outcome->cold_seconds = start->history.cold_seconds;
-    print_outcome(start);
+    print_line(start, format_outcome(start));
     history_note_restore(&start->history, outcome->version);
     history_write(start->state, &start->identity, &start->history);
     attempt_await_exit(&attempt);
@@ -253,6 +256,7 @@ static bool try_save(struct auto_start *start, struct attempt *attempt)
     attempt->saves = true;
     start->gate.has_leaked = false; /* to a copy that has failed */
     start_attempt(start, attempt, 0, auto_save);
+    print_line(start, stall_watch(attempt, &start->work, start->port));
     attempt_await_result(attempt);
     (void)shutdown(start->tracing, SHUT_RDWR); /* the child has the socket, too */
     close_fd(&start->tracing);
@@ -304,7 +308,7 @@ static int start_cold_and_save(struct auto_start *start, bool saves, struct erro
     if (r == 0 && saves && try_save(start, &attempt))
         r = replace_lost_source(start, error);
     if (r == 0) {
-        print_outcome(start);
+        print_line(start, format_outcome(start));
         notify_when_ready(&start->foreground, &start->work, &start->outcome.not_saved);
     }
     attempt_await_exit(&attempt);
@@ -348,6 +352,7 @@ static bool await_unsaved_program(struct auto_start *start)
     CLEANUP(attempt_done) struct attempt attempt = ATTEMPT_INIT;
 
     start_attempt(start, &attempt, CHILD_DIES_WITH_PARENT, auto_await_ready);
+    print_line(start, stall_watch(&attempt, &start->work, start->port));
     attempt_await_result(&attempt);
     return !program_has_ended(&attempt.failure);
 }

@@ -11,6 +11,7 @@
 #include <sys/file.h>
 
 #include "base/basic/clock.h"
+#include "base/basic/error-json.h"
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
@@ -95,8 +96,21 @@ static void report_source_stage(void *context, enum hooks_stage stage, pid_t pid
 
     (void)pid;
     (void)inner_pid;
-    if (stage != HOOKS_READY)
-        attempt_send_stage(save->child, stage == HOOKS_AWAKE ? ATTEMPT_AWAKE : ATTEMPT_PREPARED);
+    attempt_send_stage(save->child, stage == HOOKS_READY   ? ATTEMPT_READY
+                                    : stage == HOOKS_AWAKE ? ATTEMPT_AWAKE
+                                                           : ATTEMPT_PREPARED);
+}
+
+static void report_ready_attempt(void *context, const char *name, const struct error *last,
+                                 int status)
+{
+    const struct save *save = context;
+    CLEANUP(free_ptr) char *action = text_to_utf8(name);
+    json_t *wait = json_build("{ss si}", "action", action, "status", status);
+
+    if (last->code)
+        error_to_json(last, wait);
+    attempt_send_values(save->child, json_build("{so}", "wait", wait));
 }
 
 /* `*ret_recipe` stays NULL as long as a script may still start the engine with another port. */
@@ -142,12 +156,15 @@ static int await_engine(const struct auto_work *work, json_t **ret_recipe, struc
 void auto_await_ready(struct attempt_child *child)
 {
     const struct auto_work *work = child->context;
-    const struct hooks_options options = auto_work_hooks(work);
+    struct hooks_options options = auto_work_hooks(work);
+    struct save save = {.child = child};
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     CLEANUP(phases_done) struct phases phases = {0};
     struct source_hooks *hooks = source_hooks_new(&options, work->root, -1, &phases);
     json_auto_t *recipe = NULL;
 
+    options.on_ready_attempt = report_ready_attempt;
+    options.context = &save;
     phases_begin(&phases, NULL);
     if (await_engine(work, &recipe, &failure) == 0)
         (void)source_hooks_await_ready(hooks, &failure);
@@ -184,6 +201,7 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
         return r;
     request.hooks.is_gated = true;
     request.hooks.on_stage = report_source_stage;
+    request.hooks.on_ready_attempt = report_ready_attempt;
     request.hooks.admit = admit_source;
     request.hooks.context = save;
     request.hooks.kept_fd = &save->child->socket;

@@ -26,10 +26,11 @@ struct auto_work {
 void auto_restore(struct attempt_child *child);
 
 /* Saves a workload when it is ready, and lets it continue. Values after a success: "version",
- * "bytes", and the number of other ids that were "displaced". */
+ * "bytes", and the number of other ids that were "displaced". Until it is ready, "wait" has the
+ * "action", and the "status" and the error of its last attempt (hook_attempt_observer). */
 void auto_save(struct attempt_child *child);
 
-/* Only waits until a workload is ready. */
+/* Only waits until a workload is ready, with the same "wait". */
 void auto_await_ready(struct attempt_child *child);
 
 /* The store is given up after a share of the cold start. Also returns the quota of

@@ -1,5 +1,5 @@
-foreach name : ['complete', 'history', 'invocation', 'outcome', 'output', 'suggest', 'table',
-                'value', 'view']
+foreach name : ['complete', 'history', 'invocation', 'outcome', 'output', 'stall', 'suggest',
+                'table', 'value', 'view']
   test('cli-' + name, executable('test-cli-' + name, 'test-' + name + '.c',
     dependencies: [cli, cmocka]), suite: 'unit')
 endforeach
