@@ -137,11 +137,16 @@ def test_failures_on_demand(server):
         await_success(server, "systemctl is-failed stasis-server@8000", "the end of the server")
         equal(ask_each(server, [ENGINE]), answers)
 
-        server.run("systemctl stop stasis-server@8000; echo RUN=--engine vllm false >>/etc/stasis/8000.conf")
-        with pytest.raises(ConnectionError):
-            ask_each(server, [ENGINE])
-        await_success(server, "systemctl show -P ActiveState stasis-port@8000 | grep -x inactive", "the proxy's end")
-        server.run("sed -i '$d' /etc/stasis/8000.conf")
+        for setting, reason in (("RUN=--engine vllm false", "[workload-ended]"),
+                                ("SERVER_ADDRESS=", "SERVER_ADDRESS is missing"),
+                                ("IDLE_SECONDS=5min", "IDLE_SECONDS has to be a whole number"),
+                                ("SHARED_GPU=/dev/nvidia0", "SHARED_GPU has to be a name")):
+            server.run(f"echo {setting} >>/etc/stasis/8000.conf; systemctl stop stasis-server@8000 stasis-port@8000")
+            with pytest.raises(ConnectionError):
+                ask_each(server, [ENGINE])
+            await_success(server, "systemctl show -P ActiveState stasis-port@8000 | grep -x inactive", "no proxy")
+            contains(server.run("journalctl --sync; journalctl --unit 'stasis-*@8000.service'").stdout, reason)
+            server.run("sed -i '$d' /etc/stasis/8000.conf")
         equal(ask_each(server, [ENGINE]), answers)
 
 
