@@ -23,6 +23,11 @@ HARDENING = {
         "CapabilityBoundingSet=", "IPAddressDeny=any")},
 }
 
+LARGE_SERVER = """import http.server, os
+weights = os.urandom(1 << 20) * 100
+http.server.HTTPServer(("127.0.0.1", 8001), http.server.SimpleHTTPRequestHandler).serve_forever()
+"""
+
 
 @pytest.fixture(name="server", scope="module")
 def server_with_stasis(request, own_network):
@@ -57,6 +62,18 @@ def test_hardened_example(server):
     for way in (", and saved ", "snapshotctl: restored "):
         server.run("systemctl stop trial || true; rm -rf /run/stasis")
         contains(start_service(server, options, FLAG.replace("--auto", "--auto --user vllm")), way)
+    server.run("systemctl stop trial")
+
+
+@pytest.mark.long
+def test_memory_limit(server):
+    """Under MemoryMax=, a server is saved only if that has room, and nothing is killed"""
+    server.write("/srv/large/app.py", LARGE_SERVER)
+    command = "snapshotctl run --auto --ready 8001 -- python3 -IS /srv/large/app.py"
+    for limit, way in (("124M", "[host-memory]"), ("170M", ", and saved "), ("170M", "snapshotctl: restored ")):
+        contains(start_service(server, [f"MemoryMax={limit}", "MemorySwapMax=0"], command), way)
+        server.run("curl -sf localhost:8001")
+        contains(server.run("cat /sys/fs/cgroup/system.slice/trial.service/memory.events").stdout, "oom_kill 0")
     server.run("systemctl stop trial")
 
 
