@@ -11,7 +11,7 @@ import tempfile
 import pytest
 from auto_start import PORT, QUESTION, Start, expect_restored, expect_saved, expect_unsaved, request, vllm
 
-from harness import SOURCE, check, contains, equal, program, read, wait_until
+from harness import SOURCE, Skip, check, contains, equal, program, read, wait_until
 
 sys.path += [str(SOURCE / "tests/container"), str(SOURCE / "tests/root")]
 import craft  # noqa: E402
@@ -73,6 +73,14 @@ def test_a_copy_has_the_rights_and_files_of_a_cold_start(machine, command):
     for folder in pathlib.Path(command[-1]).iterdir():
         shutil.rmtree(folder)
     equal(serve_as_nobody(machine, command, "restored auto-"), cold)
+
+
+def test_somebody_who_has_logged_in_gets_a_copy(machine, command):
+    login = pathlib.Path("/proc/self/loginuid")
+    if not login.exists():
+        raise Skip("this kernel has no audit ids")
+    for way in ", and saved ", "restored auto-":
+        serve_as_nobody(machine, command, way, preexec_fn=lambda: login.write_text("1234"))
 
 
 def test_a_copy_keeps_a_working_directory_that_its_user_may_not_enter(machine, command):

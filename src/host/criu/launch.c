@@ -426,3 +426,12 @@ int criu_start(const struct criu_launch *launch, const struct criu_location *loc
     *ret_pid = pid;
     return 0;
 }
+
+void criu_unset_login_user(void)
+{
+    static const char unset[] = "4294967295";
+    CLEANUP(close_fd) int fd = open("/proc/self/loginuid", O_WRONLY | O_CLOEXEC);
+
+    if (fd >= 0)
+        (void)!write(fd, unset, sizeof unset - 1);
+}

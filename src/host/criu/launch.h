@@ -93,3 +93,8 @@ int criu_start(const struct criu_launch *launch, const struct criu_location *loc
  * killed CRIU leaves helper processes of its own behind, which are stopped and keep its socket
  * open. They are killed, too. */
 int criu_reap(pid_t pid);
+
+/* A command of somebody who has logged in has that user's audit id. CRIU removes it before it
+ * creates processes, which takes CAP_AUDIT_CONTROL. A CRIU with the `rights` of a target lacks
+ * that, so its parent calls this first. */
+void criu_unset_login_user(void);

@@ -59,6 +59,8 @@ int start_criu_in_supervisor(const struct supervisor_stdio *stdio, void *context
     int r = installation_find(PART_CRIU_INSIDE, &inside, error);
 
     launch.inside = inside;
+    if (restore->rights)
+        criu_unset_login_user();
     if (r == 0 && restore->own_address_count > 0)
         r = tree_restore_add_addresses(restore, error);
     if (r == 0)

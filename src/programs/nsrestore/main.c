@@ -51,22 +51,11 @@ static void avoid_out_of_memory_kill(const struct target *target)
         (void)!write(fd, "-1000", 5);
 }
 
-/* A command of somebody who has logged in has that user's audit id. CRIU removes it before it
- * creates processes, which takes CAP_AUDIT_CONTROL, and in a container it lacks that. */
-static void unset_login_user(void)
-{
-    static const char unset[] = "4294967295";
-    CLEANUP(close_fd) int fd = open("/proc/self/loginuid", O_WRONLY | O_CLOEXEC);
-
-    if (fd >= 0)
-        (void)!write(fd, unset, sizeof unset - 1);
-}
-
 static int enter_and_start(struct nsrestore *self, struct error *error)
 {
     int r;
 
-    unset_login_user();
+    criu_unset_login_user();
     r = target_enter(&self->plan, &self->target, error);
     if (r == 0)
         r = fault_point("nsrestore-entered", error);
