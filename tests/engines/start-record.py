@@ -119,7 +119,8 @@ logs = open('logs/output', 'w'), open('logs/app.log', 'a+'), open('app.log', 'a'
     expect_saved(machine, *command, **more)
     shell(home, "cp settings new/s; mv new/s settings; rm -r new app.pid .cache/hub/models--a--b;"
                 "mkdir .cache/hub/models--c--d __pycache__; mkfifo pipe;"
-                "for name in 1/beat data/kernels/k app.log app.log.1 requests a.tmp; do echo b >> $name; done")
+                "for name in 1/beat data/kernels/k app.log app.log.1 slurm-7.out requests a.tmp;"
+                "do echo b >> $name; done")
     expect_restored(machine, *command, **more)
 
 

@@ -46,7 +46,8 @@ static const char *const volatile_files[] = {"/etc/hosts",
                                              "*.pid",
                                              NULL};
 
-static const char *const log_files[] = {"*.log", "*.log.[0-9]*", "*/nohup.out", NULL};
+static const char *const log_files[] = {"*.log", "*.log.[0-9]*", "*/nohup.out",
+                                        "*/slurm-[0-9]*.out", NULL};
 
 /* Only a record that is not complete leaves these out. */
 static const char *const doubtful_files[] = {"*/.git/*", "*/stored_tokens", "*resolv.conf", NULL};
