@@ -139,6 +139,7 @@ def test_failures_on_demand(server):
 
         for setting, reason in (("RUN=--engine vllm false", "[workload-ended]"),
                                 ("SERVER_ADDRESS=", "SERVER_ADDRESS is missing"),
+                                ("SERVER_ADDRESS=http://127.0.0.1:18000", "has to be an address and a port"),
                                 ("IDLE_SECONDS=5min", "IDLE_SECONDS has to be a whole number"),
                                 ("SHARED_GPU=/dev/nvidia0", "SHARED_GPU has to be a name")):
             server.run(f"echo {setting} >>/etc/stasis/8000.conf; systemctl stop stasis-server@8000 stasis-port@8000")
