@@ -13,7 +13,7 @@ import termios
 import pytest
 from auto_start import PORT, await_stopped_attempt, request, running
 
-from harness import check, contains, equal, program, read, wait_until
+from harness import contains, equal, program, read, wait_until
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -72,7 +72,7 @@ def start_in_way(machine, way, command, *options, ignored=(), variables=None, **
 
 def await_server(machine, process):
     wait_until(lambda: process.poll() is not None or request("/"), "an answer", machine.timeout)
-    check(process.poll() is None, f"expected a server, seen status {process.returncode}: {read(machine.folder / 'log')}")
+    equal(process.poll(), None, f"the status after {read(machine.folder / 'log')}")
     return process
 
 
@@ -208,8 +208,9 @@ def test_output_that_a_copy_would_get_wrong_has_its_own_snapshot(machine, kinds)
 
 
 def test_each_signal_reaches_its_handler(machine):
+    command = server(f"for number in {[*map(int, PASSED)]}: signal.signal(number, report)")
     for way in WAYS:
-        process = serve_in_way(machine, way, server(f"for number in {[*map(int, PASSED)]}: signal.signal(number, report)"))
+        process = serve_in_way(machine, way, command)
         for number in PASSED:
             process.send_signal(number)
             await_log(machine, f"got {number:d}\n")
@@ -220,9 +221,9 @@ def test_each_signal_reaches_its_handler(machine):
 @pytest.mark.parametrize("number", sorted({*PASSED, signal.SIGKILL} - STOPS), ids=lambda number: f"signal {number:d}")
 @pytest.mark.long(but=["signal 1", "signal 6", "signal 28"])
 def test_a_signal_without_a_handler_has_its_usual_effect(machine, number):
-    results = []
+    command, results = server("for one in signal.SIGINT, signal.SIGXFSZ: signal.signal(one, signal.SIG_DFL)"), []
     for way in WAYS:
-        process = serve_in_way(machine, way, server("for one in signal.SIGINT, signal.SIGXFSZ: signal.signal(one, signal.SIG_DFL)"))
+        process = serve_in_way(machine, way, command)
         process.send_signal(number)
         if number in HARMLESS:
             request("/", "sys.exit(4)")
