@@ -79,6 +79,12 @@ def test_with_too_little_memory_the_program_serves_and_is_not_saved(machine):
         limit.set(256)
         expect_saved(machine, vllm(), before=[limit.launcher])
 
+        limit.set(24)
+        contains(expect_unsaved(machine, vllm(), before=[limit.launcher], why="[host-memory]"), "Restoring needs")
+        equal(limit.kills(), 0, "the processes that were killed")
+        limit.set(256)
+        expect_restored(machine, vllm(), before=[limit.launcher])
+
 
 def test_a_link_to_another_release_is_another_program(machine):
     for release in "12":

@@ -43,7 +43,7 @@ def tmpfs_at(path):
         run("umount", "--lazy", path)
 
 
-def test_a_save_and_a_restore_stay_below_the_limit(machine, store, limit):
+def test_a_save_and_a_restore_stay_below_the_limit(machine, store, folder, limit):
     limit.set(WORKLOAD + 110)
     workload = machine.start_workload(megabytes=MEGABYTES)
     machine.use(store)
@@ -51,6 +51,11 @@ def test_a_save_and_a_restore_stay_below_the_limit(machine, store, limit):
     workload.expect(2)
     machine.call("stop", "--timeout", "0", "w")
 
+    limit.set(WORKLOAD + 50)
+    machine.expect_restored()
+    limit.set(WORKLOAD + 1000)
+    machine.use(store, STASIS_CACHE=str(folder / "cache"))
+    machine.expect_restored()
     limit.set(WORKLOAD + 50)
     machine.expect_restored()
     equal(limit.kills(), 0, "the processes that were killed")

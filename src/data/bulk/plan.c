@@ -115,6 +115,8 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
 {
     const bool remote = bulk->blobs->remote && !bulk->blobs->cached;
     const size_t slices = bulk->index.count + 1;
+    const uint64_t step_memory = bulk->blobs->step_memory;
+    const uint64_t flight_bytes = MIN(step_memory ? step_memory : UINT64_MAX, FLIGHT_BYTES_MAXIMUM);
     uint64_t stored = 0;
     struct blob_window window = {0};
     unsigned reads;
@@ -147,7 +149,7 @@ int load_plan_make(const struct bulk *bulk, const struct bulk_load *load, struct
         reads = (unsigned)MIN(window.reads, window.reads * window.read_bytes / plan->buffer_size);
     else
         reads = (unsigned)MIN(plan->threads * (load->access == BLOB_QUEUED ? QUEUED_READS : 1),
-                              FLIGHT_BYTES_MAXIMUM / plan->buffer_size);
+                              flight_bytes / plan->buffer_size);
     plan->buffers = MAX(reads, !!plan->threads);
     return 0;
 }

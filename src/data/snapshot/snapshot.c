@@ -61,10 +61,10 @@ static uint64_t read_byte_count(const json_t *object, const char *key)
     return bytes > 0 ? (uint64_t)bytes : 0;
 }
 
-/* Returns about how much host memory the restored processes take. Zeros take none, but the manifest
- * does not say whose they are. */
-static uint64_t estimate_restored_memory(const struct manifest *manifest)
+/* Zeros take no memory, but the manifest does not say whose they are. */
+uint64_t snapshot_restored_memory(const struct snapshot *snapshot)
 {
+    const struct manifest *manifest = snapshot->manifest;
     const json_t *bulk = json_object_get(manifest->json, "bulk");
     const json_t *kinds = json_object_get(bulk, "memory");
     const uint64_t host = read_byte_count(kinds, extent_kind_name(EXTENT_PROCESS)) +
@@ -76,6 +76,12 @@ static uint64_t estimate_restored_memory(const struct manifest *manifest)
     for (size_t i = 0; i < manifest->file_count; i++)
         bytes += text_starts_with(manifest->files[i].path, "criu/") ? manifest->files[i].bytes : 0;
     return bytes;
+}
+
+void snapshot_leave_memory(struct snapshot *snapshot)
+{
+    blobs_leave_memory(snapshot->blobs, snapshot_restored_memory(snapshot));
+    cache_limit_temporary(snapshot->blobs->cache, blobs_affordable_memory(snapshot->blobs));
 }
 
 /* Takes ownership of `version`. */
@@ -94,10 +100,6 @@ static int open_remote(struct snapshot *snapshot, struct store_version *version,
         r = blobs_prepare(snapshot->blobs, purposes[purpose], error);
     if (r == 0)
         r = manifest_load(snapshot->blobs, &snapshot->manifest, error);
-    if (r == 0 && purpose == SNAPSHOT_RESTORE) {
-        blobs_leave_memory(snapshot->blobs, estimate_restored_memory(snapshot->manifest));
-        cache_limit_temporary(snapshot->blobs->cache, blobs_affordable_memory(snapshot->blobs));
-    }
     return error_wrap(error, r, "%s", snapshot->path);
 }
 

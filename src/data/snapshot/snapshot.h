@@ -59,6 +59,10 @@ const char *snapshot_id(const struct snapshot *snapshot);
 const char *snapshot_version(const struct snapshot *snapshot);
 const char *snapshot_created(const struct snapshot *snapshot); /* "2026-11-21T10:11:12Z" */
 uint64_t snapshot_bytes(const struct snapshot *snapshot);      /* all files except the manifest */
+/* About how many bytes of host memory its processes take when they are restored. */
+uint64_t snapshot_restored_memory(const struct snapshot *snapshot);
+/* Keeps the buffers of later reads from that memory. */
+void snapshot_leave_memory(struct snapshot *snapshot);
 const json_t *snapshot_manifest(const struct snapshot *snapshot);
 const struct manifest *
 snapshot_contents(const struct snapshot *snapshot); /* data/format/manifest.h */

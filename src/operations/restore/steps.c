@@ -66,6 +66,9 @@ int restore_open(struct restore *restore, struct error *error)
                       error);
     if (r < 0)
         return r;
+    /* The memory of a container counts against other limits than ours. */
+    if (!restore->ops->is_container)
+        snapshot_leave_memory(restore->snapshot);
     restore->reference =
         text_format("%s@%s", snapshot_id(restore->snapshot), snapshot_version(restore->snapshot));
     r = start_downloads(restore, error);
