@@ -184,6 +184,7 @@ def test_a_start_that_may_have_had_clients_is_not_saved(machine):
         start.wait_for(lambda: read(start.output), "its start")
         socket.create_connection(("127.0.0.1", PORT)).close()
         former.accept()[0].close()
+    equal(request("/"), None)  # by now, the gate has looked for listeners that the client might have reached
     (machine.folder / "go").touch()
     contains(start.line(), ", and saved ")
 
