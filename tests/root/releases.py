@@ -232,8 +232,7 @@ def test_flag_remembers_a_failed_save(product, archive, own_network):
     history, = (path for path in ROOT.glob(".auto/*.json") if path.stem != name)
     history.write_text(re.sub(r'("retry": )\d+', rf"\g<1>{int(time.time()) + 16 * 60}", history.read_text()))
     with start_with_flag(product.program, "failing.json") as line:
-        contains(skip_without_criu(line), f"{name} differs in the profile [snapshot-missing]",
-                 "(source-asleep) [auto-backoff]")
+        contains(skip_without_criu(line), "started cold", "[source-asleep]. No save until ", "[auto-backoff]")
 
 
 @pytest.fixture(name="driver")
