@@ -2,6 +2,7 @@
 """A source ends only when its snapshot can be read, whatever a server has lost or refuses."""
 import contextlib
 import os
+import threading
 
 import pytest
 from cloud_registries import Front, Quay, references_of
@@ -83,18 +84,23 @@ def test_the_packs_of_an_earlier_version_are_lost(machine, server, loss):
 
 @pytest.mark.long(but=["minio"])
 def test_a_pack_disappears_after_its_upload(machine, server):
+    lost, losing = [], threading.Lock()
+
     def lose(request):
-        with contextlib.suppress(FileNotFoundError):
-            store.remove(request.digest)
+        # A slow request gets a second one beside it, which must not overtake the loss.
+        with losing, contextlib.suppress(FileNotFoundError):
+            if not lost:
+                lost.append(request.digest)
+                store.remove(request.digest)
 
     def was_sent(request):
         return any(put.digest == request.digest and put.up > 1 << 20 for put in link.seen("PUT", "object"))
 
     with Link(server) as link:
         store = machine.use(server.store(via=link))
-        rule = link.inject(lose, times=1, kind="presence", when=was_sent)
+        link.inject(lose, kind="presence", when=was_sent)
         save_for_good(machine, machine.start_workload(), 2)
-    equal(rule.hits, 1)
+    equal(len(lost), 1)
 
 
 def test_a_server_accepts_packs_and_keeps_none(machine, front):
