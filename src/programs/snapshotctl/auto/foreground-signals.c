@@ -10,7 +10,6 @@
 #include "base/basic/cleanup.h"
 #include "base/proc/ending.h"
 #include "base/proc/process.h"
-#include "programs/snapshotctl/auto/group-probe.h"
 #include "programs/snapshotctl/signals.h"
 
 int foreground_catch_signals(struct foreground *foreground)
@@ -52,7 +51,7 @@ void foreground_defer_signals(struct foreground *foreground, bool defers)
 void foreground_begin_passing(struct foreground *foreground)
 {
     /* Not earlier, because foreground_await_orphans() waits for all children. */
-    if (foreground->attached && foreground->probe < 0)
+    if (foreground->attached && foreground->probe.socket < 0)
         foreground->probe = group_probe_start();
     if (foreground->ending)
         pass_to_workload(foreground, foreground->ending, false);
@@ -125,7 +124,7 @@ static void stop_job(struct foreground *foreground, int number, bool to_group)
 
 static void handle_received_signal(struct foreground *foreground, int number)
 {
-    const bool to_group = group_probe_take_signal(foreground->probe, number);
+    const bool to_group = group_probe_take_signal(&foreground->probe, number);
 
     if (is_stop_of_job(foreground, number)) {
         stop_job(foreground, number, to_group);
@@ -157,12 +156,13 @@ int foreground_receive_signal(struct foreground *foreground)
     return (int)information.ssi_signo;
 }
 
-int foreground_exit_status(const struct foreground *foreground)
+int foreground_exit_status(struct foreground *foreground)
 {
     const int status =
         foreground->name ? foreground->status : STATUS_OF_SIGNALS + foreground->ending;
     const int number = status - STATUS_OF_SIGNALS;
 
+    group_probe_stop(&foreground->probe);
     /* systemd takes an end by SIGTERM for a clean one, but not the status 143. */
     if (number > 0 && number < NSIG && sigismember(&foreground->received, number) == 1) {
         (void)prctl(PR_SET_DUMPABLE, 0UL); /* a core dump is not about this program */
@@ -177,7 +177,7 @@ void foreground_release_signals(struct foreground *foreground)
     static const struct timespec at_once;
     sigset_t of_writes;
 
-    close_fd(&foreground->probe);
+    group_probe_stop(&foreground->probe);
     close_fd(&foreground->signals);
     (void)sigemptyset(&of_writes);
     (void)sigaddset(&of_writes, SIGPIPE);

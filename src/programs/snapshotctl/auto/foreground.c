@@ -53,7 +53,7 @@ int foreground_begin(struct foreground *foreground, const char *state, bool atta
                                       .attached = attached,
                                       .owner = {.process = -1, .output = -1, .errors = -1},
                                       .lines = BUFFER_INIT(LINES_MAXIMUM),
-                                      .probe = -1,
+                                      .probe.socket = -1,
                                       .defers = true,
                                       .interrupted = -1,
                                       .command = -1,
@@ -222,7 +222,7 @@ void foreground_close_in_child(const struct foreground *foreground)
         (void)close(foreground->owner.output);
         (void)close(foreground->owner.errors);
     }
-    (void)close(foreground->probe);
+    (void)close(foreground->probe.socket);
     (void)close(foreground->signals);
 }
 

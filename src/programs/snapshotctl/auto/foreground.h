@@ -14,6 +14,7 @@
 #include "base/basic/error.h"
 #include "base/basic/text.h"
 #include "host/workload/supervisor.h"
+#include "programs/snapshotctl/auto/group-probe.h"
 
 struct foreground {
     const char *state;
@@ -21,7 +22,7 @@ struct foreground {
     struct supervisor_owner owner;
     struct buffer lines; /* of our own, which standard error has not taken yet */
     int signals;
-    int probe; /* from group_probe_start() */
+    struct group_probe probe;
     sigset_t former_mask, received;
     bool defers; /* signals that don't ask for the end */
     sigset_t deferred, deferred_for_group;
@@ -78,7 +79,7 @@ void foreground_flush(struct foreground *foreground);
 
 /* Ends this process by the signal that has ended the workload or prevented its start, if it came
  * through here. Otherwise returns the exit status. */
-int foreground_exit_status(const struct foreground *foreground);
+int foreground_exit_status(struct foreground *foreground);
 
 /* For a child: closes the descriptors that only this process may have. */
 void foreground_close_in_child(const struct foreground *foreground);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/snapshotctl/auto/group-probe.h"
 
-#include <errno.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "base/basic/child.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/ipc.h"
@@ -31,7 +31,7 @@ _Noreturn static void run_group_probe(int socket)
     _exit(0);
 }
 
-int group_probe_start(void)
+struct group_probe group_probe_start(void)
 {
     CLEANUP(close_fd) int near = -1, far = -1;
     int r = ipc_pair(&near, &far);
@@ -40,21 +40,27 @@ int group_probe_start(void)
 
     if (pid == 0)
         run_group_probe(far);
-    if (pid < 0)
-        return r < 0 ? r : -errno;
-    return steal_fd(&near);
+    return (struct group_probe){.pid = pid, .socket = pid < 0 ? -1 : steal_fd(&near)};
 }
 
-bool group_probe_take_signal(int probe, int number)
+bool group_probe_take_signal(const struct group_probe *probe, int number)
 {
     int answer = 0;
 
-    if (ipc_send(probe, &number, sizeof number, NULL, 0) < 0)
+    if (ipc_send(probe->socket, &number, sizeof number, NULL, 0) < 0)
         return false;
     /* An earlier question may be answered only now. */
     while (answer != number && answer != -number) {
-        if (ipc_receive(probe, &answer, sizeof answer, NULL, 0, ANSWER_MSEC) <= 0)
+        if (ipc_receive(probe->socket, &answer, sizeof answer, NULL, 0, ANSWER_MSEC) <= 0)
             return false;
     }
     return answer == number;
+}
+
+void group_probe_stop(struct group_probe *probe)
+{
+    if (probe->socket < 0)
+        return;
+    close_fd(&probe->socket);
+    (void)child_wait(probe->pid, ANSWER_MSEC, NULL);
 }

@@ -7,9 +7,18 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/types.h>
 
-/* Returns a socket, or a negative errno. The child ends when that is closed. */
-int group_probe_start(void);
+struct group_probe {
+    pid_t pid;
+    int socket; /* negative: there is no child */
+};
+
+/* The child also ends with this process. */
+struct group_probe group_probe_start(void);
 
 /* Returns whether the child has got the signal, which it then discards. False without a child. */
-bool group_probe_take_signal(int probe, int number);
+bool group_probe_take_signal(const struct group_probe *probe, int number);
+
+/* Ends the child and reaps it. A caller that reaps no orphans would otherwise collect them. */
+void group_probe_stop(struct group_probe *probe);
