@@ -314,7 +314,7 @@ char *workload_free_name(const char *state, const char *stem, const struct workl
     return name;
 }
 
-/* Returns NULL if there are none. */
+/* Returns NULL for a workload that shares no output. */
 static json_t *outputs_to_json(const struct outputs *outputs)
 {
     if (outputs->output.inode == 0)

@@ -5,6 +5,9 @@
 #include <signal.h>
 #include <stdbool.h>
 
+/* A shell adds the number of the signal that has ended a program to this. */
+enum { STATUS_OF_SIGNALS = 128 };
+
 /* Those that are passed without --auto. */
 sigset_t signals_passed(void);
 

@@ -4,8 +4,6 @@
 
 #include "programs/snapshotctl/auto/foreground.h"
 
-enum { STATUS_OF_SIGNALS = 128 };
-
 /* Blocks them, and opens `signals`. Returns 0 or a negative errno. */
 int foreground_catch_signals(struct foreground *foreground);
 

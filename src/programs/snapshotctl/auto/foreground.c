@@ -18,6 +18,7 @@
 #include "base/proc/thread-id.h"
 #include "host/workload/stop.h"
 #include "programs/snapshotctl/auto/foreground-signals.h"
+#include "programs/snapshotctl/signals.h"
 
 enum { OWN_WAITS = 4, ORPHANS_SECONDS = 15 };
 enum { LINES_MAXIMUM = 1 << 20, READER_MSEC = 3000 };

@@ -21,9 +21,10 @@
 #include "host/engine/client-port.h"
 #include "operations/hooks/source.h"
 #include "programs/snapshotctl/auto/rights.h"
+#include "programs/snapshotctl/signals.h"
 
 /* systemd ignores a message of more than 4096 bytes. */
-enum { STATUS_MAXIMUM = 1024, SEND_SECONDS = 5, LOOK_MSEC = 100, STATUS_OF_SIGNALS = 128 };
+enum { STATUS_MAXIMUM = 1024, SEND_SECONDS = 5, LOOK_MSEC = 100 };
 
 static char *manager; /* the name of its socket; NULL: nobody is notified */
 static bool is_awaited;

@@ -73,7 +73,7 @@ static char *format_outcome(struct auto_start *start)
     return auto_outcome_format(outcome, start->state, start->request->invocation->verbose);
 }
 
-/* Frees the line. NULL: there is none. */
+/* Frees the line. Does nothing for NULL. */
 static void print_line(struct auto_start *start, char *line)
 {
     if (!line)

@@ -6,8 +6,7 @@
 
 #include "base/basic/cleanup.h"
 #include "host/records/workloads.h"
-
-enum { STATUS_OF_SIGNALS = 128 };
+#include "programs/snapshotctl/signals.h"
 
 struct history_run watch_begin(const char *state, const char *name, uint64_t version)
 {
