@@ -1,11 +1,15 @@
 copy_objects = []
-if host_machine.cpu_family() == 'x86_64' and cc.has_argument('-mavx2')
+if host_machine.cpu_family() == 'x86_64' and cc.has_argument('-mavx512bw')
   # The hash functions and the codec for floats with wider registers, chosen at run time.
   # Without optimization, their vectors would be in memory, and tests would crawl.
-  copy_avx2 = static_library('copy-avx2', 'floats-wide.c', 'hash-wide.c', 'sha256-lanes.c',
-    c_args: '-mavx2', override_options: 'optimization=2', include_directories: source_dir,
-    dependencies: [basic, xxhash.partial_dependency(compile_args: true)])
-  copy_objects += copy_avx2
+  foreach name, kernels : {
+    'avx2': [['floats-wide.c', 'hash-wide.c', 'sha256-avx2.c'], ['-mavx2']],
+    'avx512': [['sha256-avx512.c'], ['-mavx512bw', '-mavx512vl']],
+  }
+    copy_objects += static_library('copy-' + name, kernels[0],
+      c_args: kernels[1], override_options: 'optimization=2', include_directories: source_dir,
+      dependencies: [basic, xxhash.partial_dependency(compile_args: true)])
+  endforeach
   copy_arguments = ['-DCOPY_WIDE=1']
 else
   copy_arguments = ['-DCOPY_WIDE=0']
@@ -13,7 +17,7 @@ endif
 copy_lib = static_library('copy',
   'collapse.c', 'compression.c', 'contents.c', 'digest.c', 'engine.c', 'file.c', 'floats.c',
   'floats-portable.c', 'hash.c', 'helper.c',
-  'pipeline.c', 'sha256.c', 'state.c', 'thread-pool.c', 'zeros.c',
+  'pipeline.c', 'sha256.c', 'sha256-lanes.c', 'state.c', 'thread-pool.c', 'vectors.c', 'zeros.c',
   c_args: copy_arguments,
   include_directories: source_dir,
   link_with: copy_objects,

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* This file is compiled with -mavx2. */
 #include "data/copy/sha256-lanes.h"
 
 #include <endian.h>
-#include <immintrin.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,203 +9,151 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 
-enum { BLOCK_BYTES = 64, SCHEDULE_LENGTH = 16, STATE_LENGTH = 8, ROUNDS = 64 };
+static const uint32_t first_state[SHA256_STATE_LENGTH] = {
+    0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19};
 
-/* --- the kernels --- */
-
-typedef uint32_t lane_vector __attribute__((vector_size(SHA256_LANES * sizeof(uint32_t))));
-
-/* So that each kernel has its own instructions for them. */
-#define IN_KERNEL static inline __attribute__((always_inline))
-
-static const uint32_t first_state[STATE_LENGTH] = {0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a,
-                                                   0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19};
-static const uint32_t round_constants[ROUNDS] = {
-    0x428a2f98, 0x71374491, 0xb5c0fbcf, 0xe9b5dba5, 0x3956c25b, 0x59f111f1, 0x923f82a4, 0xab1c5ed5,
-    0xd807aa98, 0x12835b01, 0x243185be, 0x550c7dc3, 0x72be5d74, 0x80deb1fe, 0x9bdc06a7, 0xc19bf174,
-    0xe49b69c1, 0xefbe4786, 0x0fc19dc6, 0x240ca1cc, 0x2de92c6f, 0x4a7484aa, 0x5cb0a9dc, 0x76f988da,
-    0x983e5152, 0xa831c66d, 0xb00327c8, 0xbf597fc7, 0xc6e00bf3, 0xd5a79147, 0x06ca6351, 0x14292967,
-    0x27b70a85, 0x2e1b2138, 0x4d2c6dfc, 0x53380d13, 0x650a7354, 0x766a0abb, 0x81c2c92e, 0x92722c85,
-    0xa2bfe8a1, 0xa81a664b, 0xc24b8b70, 0xc76c51a3, 0xd192e819, 0xd6990624, 0xf40e3585, 0x106aa070,
-    0x19a4c116, 0x1e376c08, 0x2748774c, 0x34b0bcb5, 0x391c0cb3, 0x4ed8aa4a, 0x5b9cca4f, 0x682e6ff3,
-    0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2};
-
-IN_KERNEL lane_vector rotate_lanes(lane_vector x, unsigned bits)
+const struct sha256_kernels *sha256_kernels_for(enum vectors vectors)
 {
-    return x >> bits | x << (32 - bits);
+#if COPY_WIDE
+    static const struct sha256_kernels kernels[] = {
+        [VECTORS_AVX2] = {8, sha256_eight_avx2, sha256_eight_avx2},
+        [VECTORS_AVX512] = {16, sha256_sixteen_avx512, sha256_eight_avx512}};
+
+    if (vectors != VECTORS_PORTABLE)
+        return &kernels[vectors];
+#endif
+    (void)vectors;
+    return NULL;
 }
-
-/* Loads four big-endian words of each lane, as one vector for each word. */
-IN_KERNEL void load_four_vectors(lane_vector ret_vectors[4],
-                                 const unsigned char *const data[SHA256_LANES], size_t offset)
-{
-    const __m256i swap = _mm256_broadcastsi128_si256(
-        _mm_setr_epi8(3, 2, 1, 0, 7, 6, 5, 4, 11, 10, 9, 8, 15, 14, 13, 12));
-    __m256i rows[4], pairs[4];
-
-#pragma GCC unroll 4
-    for (size_t i = 0; i < 4; i++)
-        rows[i] = _mm256_shuffle_epi8(_mm256_loadu2_m128i((const void *)(data[i + 4] + offset),
-                                                          (const void *)(data[i] + offset)),
-                                      swap);
-    pairs[0] = _mm256_unpacklo_epi32(rows[0], rows[1]);
-    pairs[1] = _mm256_unpacklo_epi32(rows[2], rows[3]);
-    pairs[2] = _mm256_unpackhi_epi32(rows[0], rows[1]);
-    pairs[3] = _mm256_unpackhi_epi32(rows[2], rows[3]);
-    ret_vectors[0] = (lane_vector)_mm256_unpacklo_epi64(pairs[0], pairs[1]);
-    ret_vectors[1] = (lane_vector)_mm256_unpackhi_epi64(pairs[0], pairs[1]);
-    ret_vectors[2] = (lane_vector)_mm256_unpacklo_epi64(pairs[2], pairs[3]);
-    ret_vectors[3] = (lane_vector)_mm256_unpackhi_epi64(pairs[2], pairs[3]);
-}
-
-/* `schedule` has its last 16 words, each at its number modulo 16. */
-IN_KERNEL void extend_schedule(lane_vector schedule[SCHEDULE_LENGTH], size_t i)
-{
-    const lane_vector early = schedule[(i + 1) % SCHEDULE_LENGTH],
-                      late = schedule[(i + 14) % SCHEDULE_LENGTH];
-
-    schedule[i] += (rotate_lanes(early, 7) ^ rotate_lanes(early, 18) ^ early >> 3) +
-                   schedule[(i + 9) % SCHEDULE_LENGTH] +
-                   (rotate_lanes(late, 17) ^ rotate_lanes(late, 19) ^ late >> 10);
-}
-
-/* `v` has the working variables, from a to h. */
-IN_KERNEL void run_round(lane_vector v[STATE_LENGTH], lane_vector word)
-{
-    const lane_vector a = v[0], b = v[1], c = v[2], d = v[3], e = v[4], f = v[5], g = v[6];
-    const lane_vector sum = v[7] + word + (g ^ (e & (f ^ g))) +
-                            (rotate_lanes(e, 6) ^ rotate_lanes(e, 11) ^ rotate_lanes(e, 25));
-
-    v[0] = sum + (b ^ ((a ^ b) & (b ^ c))) +
-           (rotate_lanes(a, 2) ^ rotate_lanes(a, 13) ^ rotate_lanes(a, 22));
-    v[1] = a;
-    v[2] = b;
-    v[3] = c;
-    v[4] = d + sum;
-    v[5] = e;
-    v[6] = f;
-    v[7] = g;
-}
-
-IN_KERNEL void compress_lanes(uint32_t state[STATE_LENGTH][SHA256_LANES],
-                              const unsigned char *const data[SHA256_LANES], size_t blocks)
-{
-    lane_vector sums[STATE_LENGTH], v[STATE_LENGTH], schedule[SCHEDULE_LENGTH];
-
-    memcpy(sums, state, sizeof sums);
-    for (size_t offset = 0; offset < blocks * BLOCK_BYTES; offset += BLOCK_BYTES) {
-#pragma GCC unroll 8
-        for (size_t i = 0; i < STATE_LENGTH; i++)
-            v[i] = sums[i];
-#pragma GCC unroll 4
-        for (size_t i = 0; i < SCHEDULE_LENGTH; i += 4)
-            load_four_vectors(schedule + i, data, offset + i * sizeof(uint32_t));
-#pragma GCC unroll 64
-        for (size_t round = 0; round < ROUNDS; round++) {
-            if (round >= SCHEDULE_LENGTH)
-                extend_schedule(schedule, round % SCHEDULE_LENGTH);
-            run_round(v, schedule[round % SCHEDULE_LENGTH] + round_constants[round]);
-        }
-#pragma GCC unroll 8
-        for (size_t i = 0; i < STATE_LENGTH; i++)
-            sums[i] += v[i];
-    }
-    memcpy(state, sums, sizeof sums);
-}
-
-void sha256_kernel_avx2(uint32_t state[STATE_LENGTH][SHA256_LANES],
-                        const unsigned char *const data[SHA256_LANES], size_t blocks)
-{
-    compress_lanes(state, data, blocks);
-}
-
-__attribute__((target("avx512vl"))) void
-sha256_kernel_avx512(uint32_t state[STATE_LENGTH][SHA256_LANES],
-                     const unsigned char *const data[SHA256_LANES], size_t blocks)
-{
-    compress_lanes(state, data, blocks);
-}
-
-/* --- texts in lanes --- */
 
 struct sha256_lane {
-    struct sha256_text *text; /* NULL: the lane is free */
-    const unsigned char *next;
-    size_t blocks; /* from `next` on: the whole ones of the text, and then those of `tail` */
-    bool in_tail;
-    unsigned char tail[2 * BLOCK_BYTES];
+    struct sha256_text *text;
+    const unsigned char *piece; /* its bytes that are not yet in `joint` or hashed */
+    size_t left;
+    uint64_t total; /* of all pieces so far */
+    /* Blocks that lie in no one piece, or have the padding. They come before `piece`. */
+    unsigned char joint[2 * SHA256_BLOCK_BYTES];
+    size_t joint_start, joint_end;
+    bool padded;
 };
 
 struct sha256_lanes {
-    uint32_t state[STATE_LENGTH][SHA256_LANES];
+    uint32_t state[SHA256_STATE_LENGTH][SHA256_LANES];
     struct sha256_lane each[SHA256_LANES];
+    size_t used; /* always the first ones */
+    struct sha256_text *texts;
+    sha256_reader *reader;
+    void *context;
 };
 
-static void enter_tail(struct sha256_lane *lane)
+static void begin_lane(struct sha256_lanes *lanes, struct sha256_text *text)
 {
-    const size_t rest = lane->text->length % BLOCK_BYTES;
-    const uint64_t bits = htobe64((uint64_t)lane->text->length * 8);
+    const size_t length = lanes->reader ? 0 : text->length;
 
-    memset(lane->tail, 0, sizeof lane->tail);
-    memcpy(lane->tail, lane->next, rest);
-    lane->tail[rest] = 0x80;
-    lane->blocks = howmany(rest + 1 + sizeof bits, BLOCK_BYTES);
-    memcpy(lane->tail + lane->blocks * BLOCK_BYTES - sizeof bits, &bits, sizeof bits);
-    lane->next = lane->tail;
-    lane->in_tail = true;
+    for (size_t i = 0; i < SHA256_STATE_LENGTH; i++)
+        lanes->state[i][lanes->used] = first_state[i];
+    lanes->each[lanes->used++] =
+        (struct sha256_lane){.text = text, .piece = text->data, .left = length, .total = length};
 }
 
-static void begin_lane(struct sha256_lanes *lanes, size_t number, struct sha256_text *text)
+/* The last lane in use takes its position. */
+static void end_lane(struct sha256_lanes *lanes, size_t number)
 {
-    lanes->each[number] = (struct sha256_lane){
-        .text = text, .next = text->data, .blocks = text->length / BLOCK_BYTES};
-    for (size_t i = 0; i < STATE_LENGTH; i++)
-        lanes->state[i][number] = first_state[i];
-}
-
-static void advance_lane(struct sha256_lanes *lanes, size_t number, size_t blocks)
-{
-    struct sha256_lane *lane = &lanes->each[number];
-
-    lane->next += blocks * BLOCK_BYTES;
-    lane->blocks -= blocks;
-    if (lane->blocks > 0)
-        return;
-    if (!lane->in_tail) {
-        enter_tail(lane);
-        return;
-    }
-    for (size_t i = 0; i < STATE_LENGTH; i++) {
+    lanes->used--;
+    for (size_t i = 0; i < SHA256_STATE_LENGTH; i++) {
         const uint32_t word = htobe32(lanes->state[i][number]);
 
-        memcpy(lane->text->digest.bytes + i * sizeof word, &word, sizeof word);
+        memcpy(lanes->each[number].text->digest.bytes + i * sizeof word, &word, sizeof word);
+        lanes->state[i][number] = lanes->state[i][lanes->used];
     }
-    lane->text = NULL;
+    lanes->each[number] = lanes->each[lanes->used];
 }
 
-/* Until one of them needs other bytes. Returns false if all are free. */
-static bool run_lanes(sha256_kernel *kernel, struct sha256_lanes *lanes)
+static void pad_lane(struct sha256_lane *lane)
 {
-    const struct sha256_lane *shortest = NULL;
-    const unsigned char *data[SHA256_LANES];
-    size_t blocks;
+    const uint64_t bits = htobe64(lane->total * 8);
 
-    for (const struct sha256_lane *lane = lanes->each; lane < lanes->each + SHA256_LANES; lane++) {
-        if (lane->text && (!shortest || lane->blocks < shortest->blocks))
-            shortest = lane;
+    memset(lane->joint + lane->joint_end, 0, sizeof lane->joint - lane->joint_end);
+    lane->joint[lane->joint_end] = 0x80;
+    lane->joint_end = roundup(lane->joint_end + 1 + sizeof bits, SHA256_BLOCK_BYTES);
+    memcpy(lane->joint + lane->joint_end - sizeof bits, &bits, sizeof bits);
+    lane->padded = true;
+}
+
+/* Returns how many blocks are ready at `*ret_data`. */
+static size_t find_blocks(const struct sha256_lane *lane, const unsigned char **ret_data)
+{
+    *ret_data = lane->joint_end ? lane->joint + lane->joint_start : lane->piece;
+    return (lane->joint_end ? lane->joint_end - lane->joint_start : lane->left) /
+           SHA256_BLOCK_BYTES;
+}
+
+/* Makes at least one block ready. */
+static int fill_lane(const struct sha256_lanes *lanes, struct sha256_lane *lane)
+{
+    for (const unsigned char *unused; find_blocks(lane, &unused) == 0;) {
+        const size_t taken = MIN(lane->left, SHA256_BLOCK_BYTES - lane->joint_end);
+        const void *piece = NULL;
+        ssize_t length = 0;
+
+        if (taken > 0) {
+            memcpy(lane->joint + lane->joint_end, lane->piece, taken);
+            lane->joint_end += taken;
+            lane->piece += taken;
+            lane->left -= taken;
+            continue;
+        }
+        if (lanes->reader)
+            length = lanes->reader(lanes->context, (size_t)(lane->text - lanes->texts), &piece);
+        if (length < 0)
+            return (int)length;
+        if (length == 0)
+            pad_lane(lane);
+        lane->piece = piece;
+        lane->left = (size_t)length;
+        lane->total += lane->left;
     }
-    if (!shortest)
+    return 0;
+}
+
+/* Returns whether the text has ended. */
+static bool advance_lane(struct sha256_lane *lane, size_t bytes)
+{
+    if (lane->joint_end == 0) {
+        lane->piece += bytes;
+        lane->left -= bytes;
         return false;
-    /* A free lane has to read something. */
-    for (size_t i = 0; i < SHA256_LANES; i++)
-        data[i] = lanes->each[i].text ? lanes->each[i].next : shortest->next;
-    blocks = shortest->blocks;
-    kernel(lanes->state, data, blocks);
-    for (size_t i = 0; i < SHA256_LANES; i++) {
-        if (lanes->each[i].text)
-            advance_lane(lanes, i, blocks);
     }
-    return true;
+    lane->joint_start += bytes;
+    if (lane->joint_start < lane->joint_end)
+        return false;
+    lane->joint_start = lane->joint_end = 0;
+    return lane->padded;
+}
+
+/* Until one of them needs other bytes. */
+static int run_lanes(const struct sha256_kernels *kernels, struct sha256_lanes *lanes)
+{
+    const unsigned char *data[SHA256_LANES] = {0};
+    size_t blocks = SIZE_MAX;
+
+    for (size_t i = 0; i < lanes->used; i++) {
+        const int r = fill_lane(lanes, &lanes->each[i]);
+        const size_t ready = find_blocks(&lanes->each[i], &data[i]);
+
+        if (r < 0)
+            return r;
+        blocks = MIN(blocks, ready);
+    }
+    /* A free lane has to read something. */
+    for (size_t i = lanes->used; i < SHA256_LANES; i++)
+        data[i] = data[0];
+    (lanes->used > 8 ? kernels->all : kernels->eight)(lanes->state, data, blocks);
+    for (size_t i = lanes->used; i-- > 0;) {
+        if (advance_lane(&lanes->each[i], blocks * SHA256_BLOCK_BYTES))
+            end_lane(lanes, i);
+    }
+    return 0;
 }
 
 static int compare_longest_first(const void *left, const void *right)
@@ -219,19 +165,20 @@ static int compare_longest_first(const void *left, const void *right)
 }
 
 /* With the short texts last, all lanes end at about the same time. */
-void sha256_in_lanes(sha256_kernel *kernel, struct sha256_text *texts, size_t count)
+int sha256_in_lanes(const struct sha256_kernels *kernels, struct sha256_text *texts, size_t count,
+                    sha256_reader *reader, void *context)
 {
     CLEANUP(free_ptr) struct sha256_text **order = allocate((count + 1) * sizeof(void *));
-    struct sha256_lanes lanes = {0};
-    size_t begun = 0;
+    struct sha256_lanes lanes = {.texts = texts, .reader = reader, .context = context};
+    int r = 0;
 
     for (size_t i = 0; i < count; i++)
         order[i] = &texts[i];
     qsort((void *)order, count, sizeof(void *), compare_longest_first);
-    do {
-        for (size_t i = 0; i < SHA256_LANES && begun < count; i++) {
-            if (!lanes.each[i].text)
-                begin_lane(&lanes, i, order[begun++]);
-        }
-    } while (run_lanes(kernel, &lanes));
+    for (size_t begun = 0; r == 0 && (begun < count || lanes.used > 0);) {
+        while (begun < count && lanes.used < kernels->lanes)
+            begin_lane(&lanes, order[begun++]);
+        r = run_lanes(kernels, &lanes);
+    }
+    return r;
 }

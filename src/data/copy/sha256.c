@@ -33,37 +33,49 @@ struct sha256 sha256_of(const void *data, size_t length)
 #if COPY_WIDE
 enum { LANES_MINIMUM = 3 }; /* with fewer texts, libcrypto is as fast */
 
-static sha256_kernel *lanes_kernel; /* NULL: libcrypto is faster */
+static const struct sha256_kernels *lanes_kernels; /* NULL: libcrypto is faster */
 
-static void choose_lanes_kernel(void)
+static void choose_lanes_kernels(void)
 {
     unsigned features = 0, unused;
 
     if (__builtin_cpu_supports("avx2") &&
         __get_cpuid_count(7, 0, &unused, &features, &unused, &unused) && !(features & bit_SHA))
-        lanes_kernel =
-            __builtin_cpu_supports("avx512vl") ? sha256_kernel_avx512 : sha256_kernel_avx2;
+        lanes_kernels = sha256_kernels_for(vectors_widest());
 }
 #endif
 
-void sha256_of_each(struct sha256_text *texts, size_t count)
+int sha256_of_each_read(struct sha256_text *texts, size_t count, sha256_reader *reader,
+                        void *context)
 {
     CLEANUP(free_sha256) struct sha256_state *state = NULL;
 
 #if COPY_WIDE
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-    (void)pthread_once(&once, choose_lanes_kernel);
-    if (lanes_kernel && count >= LANES_MINIMUM) {
-        sha256_in_lanes(lanes_kernel, texts, count);
-        return;
-    }
+    (void)pthread_once(&once, choose_lanes_kernels);
+    if (lanes_kernels && count >= LANES_MINIMUM)
+        return sha256_in_lanes(lanes_kernels, texts, count, reader, context);
 #endif
     state = sha256_begin();
     for (size_t i = 0; i < count; i++) {
-        sha256_update(state, texts[i].data, texts[i].length);
+        const void *piece = NULL;
+        ssize_t length = 0;
+
+        if (!reader)
+            sha256_update(state, texts[i].data, texts[i].length);
+        while (reader && (length = reader(context, i, &piece)) > 0)
+            sha256_update(state, piece, (size_t)length);
+        if (length < 0)
+            return (int)length;
         texts[i].digest = sha256_finish(state);
     }
+    return 0;
+}
+
+void sha256_of_each(struct sha256_text *texts, size_t count)
+{
+    (void)sha256_of_each_read(texts, count, NULL, NULL);
 }
 
 struct sha256_state *sha256_begin(void)

@@ -4,10 +4,12 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 #include "base/basic/cleanup.h"
 
 enum { SHA256_BYTES = 32, SHA256_HEX_LENGTH = 2 * SHA256_BYTES };
+enum { SHA256_LANES = 16 }; /* the most texts that a processor hashes side by side */
 
 struct sha256 {
     unsigned char bytes[SHA256_BYTES];
@@ -30,6 +32,16 @@ struct sha256_state;
 struct sha256 sha256_of(const void *data, size_t length);
 /* Sets the digest of each. On some processors that is faster the more texts there are. */
 void sha256_of_each(struct sha256_text *texts, size_t count);
+
+/* Points to the next piece of the text with this number, and returns its length: 0 at the end of
+ * the text, or a negative errno. The piece has to stay until the next call for the same text. */
+typedef ssize_t sha256_reader(void *context, size_t number, const void **ret_piece);
+
+/* As sha256_of_each(), for texts that come in pieces. Their `data` is not used, and their `length`
+ * may be an estimate. Up to SHA256_LANES are read alternately. Returns 0 or the reader's error. */
+int sha256_of_each_read(struct sha256_text *texts, size_t count, sha256_reader *reader,
+                        void *context);
+
 struct sha256_state *sha256_begin(void);
 void sha256_update(struct sha256_state *state, const void *data, size_t length);
 

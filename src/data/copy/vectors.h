@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which vector instructions the kernels of this folder may use. */
+#pragma once
+
+/* Each includes those before it. */
+enum vectors {
+    VECTORS_PORTABLE,
+    VECTORS_AVX2,
+    VECTORS_AVX512, /* with BW and VL, as all servers since Skylake and Zen 4 have it */
+};
+
+/* Returns the widest that both the build and this processor have. */
+enum vectors vectors_widest(void);
