@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "base/basic/installation.h"
 #include "base/basic/mount.h"
@@ -24,6 +25,8 @@
 #include "data/store/staging.h"
 #include "data/store/store.h"
 #include "data/store/version.h"
+
+enum { BUSY_VIEW_MSEC = 10000 };
 
 struct snapshot {
     int directory;                /* of the version, with its lease; or the copy in `staging` */
@@ -226,9 +229,19 @@ int snapshot_check_view(struct snapshot *snapshot, struct error *error)
     return restore_view_check(&snapshot->view, error);
 }
 
+/* The kernel refuses this while anybody writes through one of the mounts. The helpers that verify
+ * the files and read them ahead do so for a moment, when they update the time of the last access.
+ */
 int snapshot_protect_view(const struct snapshot *snapshot, int users)
 {
-    return mount_add_attributes(snapshot->view.root, MOUNT_ATTR_RDONLY, users, AT_RECURSIVE);
+    for (unsigned waited_msec = 0;; waited_msec++) {
+        const int r =
+            mount_add_attributes(snapshot->view.root, MOUNT_ATTR_RDONLY, users, AT_RECURSIVE);
+
+        if (r != -EBUSY || waited_msec == BUSY_VIEW_MSEC)
+            return r;
+        clock_sleep_msec(1);
+    }
 }
 
 const char *snapshot_id(const struct snapshot *snapshot)

@@ -12,7 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/basic/child.h"
 #include "base/basic/text.h"
+#include "base/proc/process.h"
 #include "data/snapshot/snapshot.h"
 #include "data/store/scratch.h"
 #include "fixture.h"
@@ -110,10 +112,52 @@ static void test_writers_of_large_files(void **state)
     expect_checked_bytes(WRITER_AFTER);
 }
 
+static int await_sleeping_parent(void *context)
+{
+    (void)context;
+    for (;;) {
+        CLEANUP(process_done) struct process parent = PROCESS_INIT;
+        const int r = process_read(getppid(), &parent, NULL);
+
+        if (r < 0 || parent.state == 'S')
+            return r;
+    }
+}
+
+/* A reader that updates the time of the last access is such a writer, but too briefly for a test.
+ */
+static void test_protection_waits_for_writer(void **state)
+{
+    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+    char *root;
+    pid_t writer;
+    int file;
+
+    (void)state;
+    if (geteuid() != 0)
+        skip();
+    root = fixture_root();
+    publish(root, json_object());
+    assert_int_equal(snapshot_open(fixture_store(root), "one", SNAPSHOT_RESTORE, &snapshot, NULL),
+                     0);
+    assert_int_equal(snapshot_create_view(snapshot, NULL), 0);
+    file = openat(snapshot_directory(snapshot), "criu/core-1.img", O_WRONLY | O_CLOEXEC);
+    assert_true(file >= 0);
+    writer = child_start(CHILD_DIES_WITH_PARENT, await_sleeping_parent, NULL);
+    close_fd(&file);
+    assert_int_equal(snapshot_protect_view(snapshot, -1), 0);
+    assert_int_equal(child_wait(writer, CHILD_WAIT_FOREVER, NULL), 0);
+    assert_int_equal(openat(snapshot_directory(snapshot), "criu/core-1.img", O_WRONLY | O_CLOEXEC),
+                     -1);
+    assert_int_equal(errno, EROFS);
+    fixture_root_remove(root);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_large_files),
-                                       cmocka_unit_test(test_writers_of_large_files)};
+                                       cmocka_unit_test(test_writers_of_large_files),
+                                       cmocka_unit_test(test_protection_waits_for_writer)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
