@@ -5,8 +5,7 @@
 #include <string.h>
 
 #include "data/copy/floats-kernel.h"
-
-#define INLINE static inline __attribute__((always_inline))
+#include "data/copy/vectors-wide.h"
 
 enum { WIDTH = 8, VECTORS = FLOATS_LANES / WIDTH, MASKS = 1 << WIDTH };
 
@@ -29,21 +28,6 @@ static void prepare_shuffles(void)
             collect[mask][unused + word++] = (uint16_t)(0x0100 + 0x0202 * lane);
         }
     }
-}
-
-INLINE __m256i load_vector(const void *address)
-{
-    return _mm256_loadu_si256(address);
-}
-
-INLINE __m128i load_half(const void *address)
-{
-    return _mm_loadu_si128(address);
-}
-
-INLINE void store_vector(void *address, __m256i vector)
-{
-    _mm256_storeu_si256(address, vector);
 }
 
 INLINE unsigned mask_of(__m256i condition)

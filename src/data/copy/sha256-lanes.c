@@ -12,15 +12,11 @@
 static const uint32_t first_state[SHA256_STATE_LENGTH] = {
     0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19};
 
-const struct sha256_kernels *sha256_kernels_for(enum vectors vectors)
+sha256_kernel *sha256_kernel_for(enum vectors vectors)
 {
 #if COPY_WIDE
-    static const struct sha256_kernels kernels[] = {
-        [VECTORS_AVX2] = {8, sha256_eight_avx2, sha256_eight_avx2},
-        [VECTORS_AVX512] = {16, sha256_sixteen_avx512, sha256_eight_avx512}};
-
     if (vectors != VECTORS_PORTABLE)
-        return &kernels[vectors];
+        return vectors == VECTORS_AVX512 ? sha256_compress_avx512 : sha256_compress_avx2;
 #endif
     (void)vectors;
     return NULL;
@@ -132,7 +128,7 @@ static bool advance_lane(struct sha256_lane *lane, size_t bytes)
 }
 
 /* Until one of them needs other bytes. */
-static int run_lanes(const struct sha256_kernels *kernels, struct sha256_lanes *lanes)
+static int run_lanes(sha256_kernel *kernel, struct sha256_lanes *lanes)
 {
     const unsigned char *data[SHA256_LANES] = {0};
     size_t blocks = SIZE_MAX;
@@ -148,7 +144,7 @@ static int run_lanes(const struct sha256_kernels *kernels, struct sha256_lanes *
     /* A free lane has to read something. */
     for (size_t i = lanes->used; i < SHA256_LANES; i++)
         data[i] = data[0];
-    (lanes->used > 8 ? kernels->all : kernels->eight)(lanes->state, data, blocks);
+    kernel(lanes->state, data, blocks);
     for (size_t i = lanes->used; i-- > 0;) {
         if (advance_lane(&lanes->each[i], blocks * SHA256_BLOCK_BYTES))
             end_lane(lanes, i);
@@ -165,7 +161,7 @@ static int compare_longest_first(const void *left, const void *right)
 }
 
 /* With the short texts last, all lanes end at about the same time. */
-int sha256_in_lanes(const struct sha256_kernels *kernels, struct sha256_text *texts, size_t count,
+int sha256_in_lanes(sha256_kernel *kernel, struct sha256_text *texts, size_t count,
                     sha256_reader *reader, void *context)
 {
     CLEANUP(free_ptr) struct sha256_text **order = allocate((count + 1) * sizeof(void *));
@@ -176,9 +172,9 @@ int sha256_in_lanes(const struct sha256_kernels *kernels, struct sha256_text *te
         order[i] = &texts[i];
     qsort((void *)order, count, sizeof(void *), compare_longest_first);
     for (size_t begun = 0; r == 0 && (begun < count || lanes.used > 0);) {
-        while (begun < count && lanes.used < kernels->lanes)
+        while (begun < count && lanes.used < SHA256_LANES)
             begin_lane(&lanes, order[begun++]);
-        r = run_lanes(kernels, &lanes);
+        r = run_lanes(kernel, &lanes);
     }
     return r;
 }

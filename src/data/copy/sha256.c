@@ -2,13 +2,12 @@
 #include "data/copy/sha256.h"
 
 #include <errno.h>
+#include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#if COPY_WIDE
-#include <cpuid.h>
-#endif
+#include <sys/param.h>
 
 #include "base/basic/log.h"
 #include "base/basic/text.h"
@@ -30,33 +29,55 @@ struct sha256 sha256_of(const void *data, size_t length)
     return sha256_finish(state);
 }
 
-#if COPY_WIDE
-enum { LANES_MINIMUM = 3 }; /* with fewer texts, libcrypto is as fast */
+static enum vectors lane_vectors; /* VECTORS_PORTABLE: libcrypto is faster */
 
-static const struct sha256_kernels *lanes_kernels; /* NULL: libcrypto is faster */
-
-static void choose_lanes_kernels(void)
+/* By the features that libcrypto uses, so that the variable OPENSSL_ia32cap hides them from both.
+ * Its second word has those that CPUID reports for leaf 7. A libcrypto without assembly has no
+ * words. */
+static void choose_lane_vectors(void)
 {
-    unsigned features = 0, unused;
+    enum { AVX2_BIT = 5, SHA_BIT = 29, AVX512VL_BIT = 31 };
+    const char *settings = OPENSSL_info(OPENSSL_INFO_CPU_SETTINGS);
+    const char *second = settings ? strstr(settings, ":0x") : NULL;
+    const uint64_t features = second ? strtoull(second + 1, NULL, 16) : ~(UINT64_C(1) << SHA_BIT);
 
-    if (__builtin_cpu_supports("avx2") &&
-        __get_cpuid_count(7, 0, &unused, &features, &unused, &unused) && !(features & bit_SHA))
-        lanes_kernels = sha256_kernels_for(vectors_widest());
+    if (features >> SHA_BIT & 1 || !(features >> AVX2_BIT & 1))
+        return;
+    lane_vectors =
+        MIN(vectors_widest(), features >> AVX512VL_BIT & 1 ? VECTORS_AVX512 : VECTORS_AVX2);
 }
-#endif
+
+unsigned sha256_lanes(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, choose_lane_vectors);
+    return lane_vectors == VECTORS_PORTABLE ? 1 : SHA256_LANES;
+}
+
+/* Lanes take at least as long as the longest text, however many of them are free. */
+static bool lanes_are_faster(const struct sha256_text *texts, size_t count)
+{
+    /* The time of a lane for a byte, in percent of that of libcrypto. Measured on Skylake. */
+    static const uint64_t percent[] = {[VECTORS_AVX2] = 240, [VECTORS_AVX512] = 130};
+    uint64_t sum = 0, longest = 0;
+
+    if (count < 2 || sha256_lanes() == 1)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        sum += texts[i].length;
+        longest = MAX(longest, texts[i].length);
+    }
+    return longest * percent[lane_vectors] <= sum * 100;
+}
 
 int sha256_of_each_read(struct sha256_text *texts, size_t count, sha256_reader *reader,
                         void *context)
 {
     CLEANUP(free_sha256) struct sha256_state *state = NULL;
 
-#if COPY_WIDE
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-    (void)pthread_once(&once, choose_lanes_kernels);
-    if (lanes_kernels && count >= LANES_MINIMUM)
-        return sha256_in_lanes(lanes_kernels, texts, count, reader, context);
-#endif
+    if (lanes_are_faster(texts, count))
+        return sha256_in_lanes(sha256_kernel_for(lane_vectors), texts, count, reader, context);
     state = sha256_begin();
     for (size_t i = 0; i < count; i++) {
         const void *piece = NULL;

@@ -9,7 +9,7 @@
 #include "base/basic/cleanup.h"
 
 enum { SHA256_BYTES = 32, SHA256_HEX_LENGTH = 2 * SHA256_BYTES };
-enum { SHA256_LANES = 16 }; /* the most texts that a processor hashes side by side */
+enum { SHA256_LANES = 8 }; /* the most texts that a processor hashes side by side */
 
 struct sha256 {
     unsigned char bytes[SHA256_BYTES];
@@ -32,6 +32,8 @@ struct sha256_state;
 struct sha256 sha256_of(const void *data, size_t length);
 /* Sets the digest of each. On some processors that is faster the more texts there are. */
 void sha256_of_each(struct sha256_text *texts, size_t count);
+/* Returns how many texts this processor hashes side by side: 1, or a power of two. */
+unsigned sha256_lanes(void);
 
 /* Points to the next piece of the text with this number, and returns its length: 0 at the end of
  * the text, or a negative errno. The piece has to stay until the next call for the same text. */

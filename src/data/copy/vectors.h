@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which vector instructions the kernels of this folder may use. */
+/*
+ * Which vector instructions the kernels of this folder may use. Even with AVX-512 they keep to
+ * registers of 256 bits. Wider ones lower the clock of a Skylake by a quarter, also for the code
+ * that runs afterwards, and that takes away all that they gain.
+ */
 #pragma once
 
 /* Each includes those before it. */

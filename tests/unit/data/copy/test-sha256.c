@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "data/copy/sha256-lanes.h"
 #include "fixture.h"
@@ -75,28 +77,28 @@ static ssize_t read_random_piece(void *context, size_t number, const void **ret_
     return (ssize_t)length;
 }
 
-/* Without `kernels`, in the way that this processor gets. */
-static int hash_sample(const struct sha256_kernels *kernels, struct sample *sample, bool in_pieces)
+/* Without `kernel`, in the way that this processor gets. */
+static int hash_sample(sha256_kernel *kernel, struct sample *sample, bool in_pieces)
 {
     sha256_reader *reader = in_pieces ? read_random_piece : NULL;
 
     for (size_t i = 0; in_pieces && i < sample->count; i++)
         sample->texts[i] = (struct sha256_text){.length = sample->lengths[i] / 2};
-    if (kernels)
-        return sha256_in_lanes(kernels, sample->texts, sample->count, reader, sample);
+    if (kernel)
+        return sha256_in_lanes(kernel, sample->texts, sample->count, reader, sample);
     if (in_pieces)
         return sha256_of_each_read(sample->texts, sample->count, reader, sample);
     sha256_of_each(sample->texts, sample->count);
     return 0;
 }
 
-static void compare_with_libcrypto(const struct sha256_kernels *kernels, bool in_pieces)
+static void compare_with_libcrypto(sha256_kernel *kernel, bool in_pieces)
 {
     struct sample sample = {.seed = 1, .failing = SIZE_MAX};
 
     for (size_t count = 0; count <= TEXTS; count++) {
         make_sample(&sample, count);
-        assert_int_equal(hash_sample(kernels, &sample, in_pieces), 0);
+        assert_int_equal(hash_sample(kernel, &sample, in_pieces), 0);
         for (size_t i = 0; i < count; i++) {
             const struct sha256 expected = sha256_of(sample.bytes[i] + 1, sample.lengths[i]);
 
@@ -106,16 +108,16 @@ static void compare_with_libcrypto(const struct sha256_kernels *kernels, bool in
     }
 }
 
-static void check_way(const struct sha256_kernels *kernels)
+static void check_way(sha256_kernel *kernel)
 {
     struct sample sample = {.seed = 2};
 
-    compare_with_libcrypto(kernels, false);
-    compare_with_libcrypto(kernels, true);
+    compare_with_libcrypto(kernel, false);
+    compare_with_libcrypto(kernel, true);
     for (size_t count = 1; count <= TEXTS; count += 3) {
         make_sample(&sample, count);
         sample.failing = count / 2;
-        assert_int_equal(hash_sample(kernels, &sample, true), -EIO);
+        assert_int_equal(hash_sample(kernel, &sample, true), -EIO);
         free_sample(&sample);
     }
 }
@@ -126,34 +128,63 @@ static void the_way_that_this_processor_gets(void **state)
     check_way(NULL);
 }
 
-static void check_or_skip(enum vectors vectors)
+static void skip_without(enum vectors vectors)
 {
     if (vectors > vectors_widest()) {
         print_message("This processor lacks these instructions\n");
         skip();
     }
-    check_way(sha256_kernels_for(vectors));
 }
 
 static void the_kernel_for_avx2(void **state)
 {
     (void)state;
-    check_or_skip(VECTORS_AVX2);
+    skip_without(VECTORS_AVX2);
+    check_way(sha256_kernel_for(VECTORS_AVX2));
 }
 
-static void the_kernels_for_avx512(void **state)
+static void the_kernel_for_avx512(void **state)
 {
     (void)state;
-    check_or_skip(VECTORS_AVX512);
+    skip_without(VECTORS_AVX512);
+    check_way(sha256_kernel_for(VECTORS_AVX512));
 }
 
-int main(void)
+/* libcrypto reads the variable only once, so another process has to answer. */
+static int count_lanes_with(const char *features)
+{
+    int status = 0;
+    const pid_t child = fork();
+
+    if (child == 0) {
+        if (setenv("OPENSSL_ia32cap", features, 1) == 0)
+            execl("/proc/self/exe", "test-sha256", "--lanes", NULL);
+        _exit(127);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFEXITED(status));
+    return WEXITSTATUS(status);
+}
+
+static void the_choice_follows_the_features_that_libcrypto_uses(void **state)
+{
+    (void)state;
+    skip_without(VECTORS_AVX2);
+    assert_int_equal(count_lanes_with(":~0x20000000"), SHA256_LANES); /* without SHA */
+    assert_int_equal(count_lanes_with(":0x20000020"), 1);             /* SHA and AVX2 */
+    assert_int_equal(count_lanes_with(":~0x20000020"), 1);            /* neither */
+}
+
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_way_that_this_processor_gets),
         cmocka_unit_test(the_kernel_for_avx2),
-        cmocka_unit_test(the_kernels_for_avx512),
+        cmocka_unit_test(the_kernel_for_avx512),
+        cmocka_unit_test(the_choice_follows_the_features_that_libcrypto_uses),
     };
 
+    if (argc == 2 && strcmp(argv[1], "--lanes") == 0)
+        return (int)sha256_lanes();
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
