@@ -9,7 +9,9 @@
 
 enum {
     BUFFER_BYTES = 256 << 10,
-    READ_AHEAD_BYTES = 128 << 10,
+    /* Three full records of TLS 1.3 with their alignment. Before each record, OpenSSL moves the
+     * rest of its buffer to the front, so a larger one costs more than it saves. */
+    READ_AHEAD_BYTES = 3 * (16384 + 22) + 3,
     EXPECT_LEAST_BYTES = 1 << 20,
     LOCAL_CONNECT_MSEC = 1000,
     LOCAL_TOTAL_MSEC = 5000,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/transfer/wire/watch.h"
 
-#include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/basic/clock.h"
 
@@ -18,26 +18,28 @@ static const struct {
     [WAIT_SEND] = {1000, 2000},  [WAIT_STORED] = {1000, 2000},
 };
 
-static int compare_samples(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return (x > y) - (x < y);
-}
-
+/* Each tick of the scheduler asks for all kinds, so this sorts only the longest tenth. */
 uint64_t paces_usual_usec(const struct paces *paces, enum wait_kind kind)
 {
-    uint32_t samples[PACE_SAMPLES];
-    uint64_t count = paces->of[kind].count;
+    const uint64_t recorded = paces->of[kind].count;
+    const size_t count = MIN(recorded, PACE_SAMPLES);
+    uint32_t longest[PACE_SAMPLES] = {0}; /* descending */
+    size_t rank;
 
     if (count == 0)
         return 0;
-    if (count > PACE_SAMPLES)
-        count = PACE_SAMPLES;
-    for (size_t i = 0; i < count; i++)
-        samples[i] = paces->of[kind].usec[i];
-    qsort(samples, count, sizeof *samples, compare_samples);
-    return samples[(count - 1) * 9 / 10];
+    rank = count - 1 - (count - 1) * 9 / 10;
+    for (size_t i = 0; i < count; i++) {
+        const uint32_t usec = paces->of[kind].usec[i];
+        size_t at = rank;
+
+        if (usec <= longest[rank])
+            continue;
+        for (; at > 0 && longest[at - 1] < usec; at--)
+            longest[at] = longest[at - 1];
+        longest[at] = usec;
+    }
+    return longest[rank];
 }
 
 uint64_t paces_late_usec(const struct paces *paces, enum wait_kind kind)
