@@ -110,6 +110,12 @@ def test_without_a_cache(node):
     equal(list(node.cache.iterdir()) + list(pathlib.Path(node.root).glob(".cache")), [])
 
 
+def test_a_store_that_answers_late_gets_many_connections(node):
+    node.link.delay = 0.3
+    node.restore_and_check()
+    check(node.link.most_connections >= 20, f"a connection for most MiB, seen {node.link.most_connections}")
+
+
 def test_two_at_once_fetch_each_byte_once(node):
     both = threading.Barrier(2, timeout=120)
     node.link.inject(lambda request: both.wait() and None, times=2, method="GET", kind="tag")

@@ -213,6 +213,11 @@ int transfer_fd(const struct transfer *transfer)
     return transfer->control;
 }
 
+unsigned transfer_width(const struct transfer *transfer)
+{
+    return transfer->totals->width;
+}
+
 int64_t transfer_date(const struct transfer *transfer)
 {
     int64_t offset = transfer->totals->clock_offset;

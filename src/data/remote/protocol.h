@@ -25,7 +25,7 @@
 #define MIRROR_VARIABLE "STASIS_STORE_MIRROR"
 
 enum {
-    PROTOCOL_VERSION = 3,
+    PROTOCOL_VERSION = 4,
     CONTROL_FD = 3, /* in the child */
     MONITOR_FD = 4,
 
@@ -49,6 +49,7 @@ struct greeting {
 struct shared_totals {
     struct transfer_counters counters;
     atomic_int_least64_t clock_offset; /* the server's time minus ours, in seconds */
+    atomic_uint width;                 /* see transfer_width() */
 };
 
 enum command_kind { COMMAND_SUBMIT = 1, COMMAND_RELEASE };

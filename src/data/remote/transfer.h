@@ -60,6 +60,9 @@ DEFINE_CLEANUP(free_transfer, struct transfer *, transfer_free)
 
 struct transfer_counters *transfer_counters(const struct transfer *transfer);
 
+/* Returns how many requests the child runs at a time, for now. The others wait. */
+unsigned transfer_width(const struct transfer *transfer);
+
 /* Whether the store is a folder of this machine, and not a server. */
 bool transfer_is_local(const struct transfer *transfer);
 /* Whether objects can come only from the server that has the tags. Not so with a mirror, or with a

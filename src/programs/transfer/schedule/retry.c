@@ -211,6 +211,7 @@ void retry_judge(struct run *run, int result, struct error *error)
 {
     struct scheduler *scheduler = run->scheduler;
     struct job *job = run->job;
+    const struct wire_outcome *last = &run->attempt.wire->last;
     uint64_t now = clock_now_usec();
 
     job_flush(job);
@@ -219,6 +220,9 @@ void retry_judge(struct run *run, int result, struct error *error)
         return;
     }
     width_count_answer(&scheduler->width, result < 0 && error_is(error, "store-throttled"));
+    if (last->status > 0 && run->attempt.verb != TRANSFER_OBJECT_PUT)
+        width_count_delay(&scheduler->width, last->delay_usec,
+                          run->attempt.verb == TRANSFER_OBJECT_GET);
     if (!job->decided) {
         job->result = result;
         job->failures += result < 0;

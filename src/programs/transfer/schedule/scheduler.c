@@ -2,6 +2,7 @@
 #include "programs/transfer/schedule/scheduler.h"
 
 #include "base/basic/clock.h"
+#include "data/copy/engine.h"
 #include "programs/transfer/schedule/state.h"
 
 enum {
@@ -22,7 +23,7 @@ struct scheduler *scheduler_new(struct backend *backend, struct network *network
     scheduler->backend = backend;
     scheduler->network = network;
     scheduler->totals = totals;
-    scheduler->width = width_initial(&network->settings);
+    scheduler->width = width_initial(&network->settings, copy_threads(0));
     scheduler->hedge_credit = HEDGE_CREDIT_MAXIMUM;
     return scheduler;
 }
@@ -197,6 +198,7 @@ void scheduler_dispatch(struct scheduler *scheduler)
     free_what_is_over(scheduler);
     continue_begun(scheduler, now);
     begin_queued(scheduler, now);
+    scheduler->totals->width = scheduler->width.limit;
 }
 
 /* Ends attempts that wait for a stopped client while others wait for them or their connections.
@@ -229,12 +231,23 @@ static bool server_is_behind(const struct scheduler *scheduler, uint64_t now_use
     return unanswered > scheduler->moving / BEHIND_SHARE;
 }
 
+static unsigned count_paused_jobs(const struct scheduler *scheduler, uint64_t now_usec)
+{
+    unsigned paused = 0;
+
+    for (const struct job *job = scheduler->begun; job; job = job->next)
+        paused +=
+            job->runs && job->runs->attempt.wire->watch.paused && !waits_for_client(job, now_usec);
+    return paused;
+}
+
 static void adapt_width(struct scheduler *scheduler, uint64_t now_usec)
 {
     const struct paces *paces = &scheduler->network->paces;
     const struct width_sample sample = {.now_usec = now_usec,
                                         .work = scheduler->work,
                                         .jobs = scheduler->moving,
+                                        .paused = count_paused_jobs(scheduler, now_usec),
                                         .more_wanted = scheduler->more_wanted &&
                                                        !server_is_behind(scheduler, now_usec),
                                         .delay_usec = paces_usual_usec(paces, WAIT_ANSWER)};

@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/transfer/schedule/width.h"
 
+#include <sys/param.h>
+
 enum {
-    FIRST_LIMIT = 40, /* 2 GB/s from S3 */
-    LEAST_LIMIT = 4,  /* by trials; throttling goes lower */
+    FAR_LIMIT = 40, /* 2 GB/s from S3 */
+    NEAR_LIMIT_PER_PROCESSOR = 4,
+    NEAR_LIMIT_LEAST = 8,
+    DELAY_USEC_PER_JOB = 250, /* S3 needs 10 ms and more, and a server in the same rack 2 ms */
+    TRUSTED_OBJECTS = 4,
+    LEAST_LIMIT = 4, /* by trials; throttling goes lower */
     /* Slower connections need more than half a second for a chunk. Above it, many do no harm. */
     THIN_RATE = 4 << 20,
+    PAUSED_SHARE = 4, /* if a larger share of the jobs is paused, the store is not the limit */
     SETTLE_LEAST_USEC = 100000,
     MEASURE_USEC = 250000,
     ROUND_USEC = 500000,
@@ -20,17 +27,24 @@ static unsigned clamp_count(uint64_t count, unsigned least, unsigned most)
     return count < most ? (unsigned)count : most;
 }
 
-struct width width_initial(const struct transfer_settings *settings)
+struct width width_initial(const struct transfer_settings *settings, unsigned processors)
 {
     /* Some connections are left for single requests and for second attempts. */
     unsigned spare = settings->connections < 4 ? 0 : (settings->connections + 15) / 16;
     unsigned ceiling = settings->connections - spare;
     unsigned limit = settings->rate == 0
-                         ? FIRST_LIMIT
-                         : clamp_count(settings->rate / THIN_RATE, LEAST_LIMIT, FIRST_LIMIT);
+                         ? FAR_LIMIT
+                         : clamp_count(settings->rate / THIN_RATE, LEAST_LIMIT, FAR_LIMIT);
 
-    return (struct width){
-        .limit = clamp_count(limit, 1, ceiling), .ceiling = ceiling, .rest_usec = REST_FIRST_USEC};
+    limit = clamp_count(limit, 1, ceiling);
+    return (struct width){.limit = limit,
+                          .ceiling = ceiling,
+                          .near_limit =
+                              MAX(processors * NEAR_LIMIT_PER_PROCESSOR, NEAR_LIMIT_LEAST),
+                          .far_limit = limit,
+                          .shortest_usec = UINT64_MAX,
+                          .shortest_object_usec = UINT64_MAX,
+                          .rest_usec = REST_FIRST_USEC};
 }
 
 void width_count_answer(struct width *width, bool throttled)
@@ -39,9 +53,28 @@ void width_count_answer(struct width *width, bool throttled)
     width->throttled += throttled;
 }
 
+/* The shortest one counts, because the others also have the time that was spent in queues. A
+ * registry may be near and redirect to a bucket that is not, so soon only objects count. */
+void width_count_delay(struct width *width, uint64_t delay_usec, bool of_object)
+{
+    uint64_t shortest;
+
+    if (width->far_limit == 0)
+        return;
+    width->shortest_usec = MIN(width->shortest_usec, delay_usec);
+    if (of_object) {
+        width->shortest_object_usec = MIN(width->shortest_object_usec, delay_usec);
+        width->objects++;
+    }
+    shortest =
+        width->objects < TRUSTED_OBJECTS ? width->shortest_usec : width->shortest_object_usec;
+    width->limit = clamp_count(shortest / DELAY_USEC_PER_JOB, width->near_limit, width->far_limit);
+}
+
 static void change_limit(struct width *width, unsigned limit)
 {
     width->limit = limit;
+    width->far_limit = 0;
     width->steady_since_usec = 0;
 }
 
@@ -66,23 +99,27 @@ static void obey_throttling(struct width *width, uint64_t now_usec)
     width->rest_until_usec = now_usec + REST_FIRST_USEC;
 }
 
-/* More connections have to bring a quarter of what they could. Fewer must cost almost nothing. */
+/* More connections have to bring a quarter of what they could. Few have to bring half, because the
+ * processors limit a near store, and its rate varies with their other work. Fewer connections must
+ * cost almost nothing. */
 static bool trial_has_paid(const struct width *width, double rate)
 {
     double growth = (double)width->limit / width->base_limit - 1;
+    double share = width->limit < FAR_LIMIT ? 0.5 : 0.25;
 
-    return rate >= width->base_rate * (growth > 0 ? 1 + growth / 4 : 0.95);
+    return rate >= width->base_rate * (growth > 0 ? 1 + growth * share : 0.95);
 }
 
 static void begin_trial(struct width *width, double rate)
 {
     unsigned limit = width->limit;
     bool thin = rate / limit < THIN_RATE && limit > LEAST_LIMIT;
+    bool enough = limit == width->ceiling || width->paused_seen > width->jobs_seen / PAUSED_SHARE;
 
-    width->try_fewer = thin && (width->try_fewer || limit == width->ceiling);
+    width->try_fewer = thin && (width->try_fewer || enough);
     if (width->try_fewer)
         limit = clamp_count(limit * 3 / 4, LEAST_LIMIT, width->ceiling);
-    else
+    else if (!enough)
         limit = clamp_count(limit + (width->cautious ? (limit + 1) / 2 : limit), 1, width->ceiling);
     width->base_limit = limit == width->limit ? 0 : width->limit;
     width->base_rate = rate;
@@ -107,6 +144,13 @@ static void judge_rate(struct width *width, double rate, uint64_t now_usec)
         begin_trial(width, rate);
 }
 
+static void begin_measuring(struct width *width, const struct width_sample *sample)
+{
+    width->measured_since_usec = sample->now_usec;
+    width->work_then = sample->work;
+    width->jobs_seen = width->paused_seen = 0;
+}
+
 void width_observe(struct width *width, const struct width_sample *sample)
 {
     uint64_t now = sample->now_usec, settle = SETTLE_LEAST_USEC + 2 * sample->delay_usec, span;
@@ -119,14 +163,13 @@ void width_observe(struct width *width, const struct width_sample *sample)
     }
     if (width->steady_since_usec == 0)
         width->steady_since_usec = now;
-    if (now - width->steady_since_usec < settle) {
-        width->measured_since_usec = now;
-        width->work_then = sample->work;
-    }
+    width->jobs_seen += sample->jobs;
+    width->paused_seen += sample->paused;
+    if (now - width->steady_since_usec < settle)
+        begin_measuring(width, sample);
     span = now - width->measured_since_usec;
     if (span < MEASURE_USEC || span < 2 * sample->delay_usec)
         return;
     judge_rate(width, (double)(sample->work - width->work_then) * 1e6 / (double)span, now);
-    width->measured_since_usec = now;
-    width->work_then = sample->work;
+    begin_measuring(width, sample);
 }

@@ -36,7 +36,8 @@ struct wire_call {
     bool stopped;      /* by `receive` */
 
     uint64_t begun_usec;
-    uint64_t answer_usec, total_usec; /* from then until the headers, and until the end */
+    /* From then until it had a connection, until the headers, and until the end. */
+    uint64_t connect_usec, answer_usec, total_usec;
 
     struct error failure; /* why a callback has ended the transfer */
     char problem[CURL_ERROR_SIZE];

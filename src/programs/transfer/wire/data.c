@@ -28,6 +28,7 @@ static int note_connection(void *context, char *peer, char *own, int peer_port, 
     (void)peer_port;
     (void)own_port;
     call->connected = true;
+    call->connect_usec = clock_now_usec() - call->begun_usec;
     (void)snprintf(call->peer, sizeof call->peer, "%s", peer);
     call_enter(call, call->request->segment_count > 0 ? WAIT_SEND : WAIT_ANSWER);
     return CURL_PREREQFUNC_OK;

@@ -26,6 +26,7 @@ struct wire_outcome {
     int status;
     unsigned retry_after; /* seconds */
     uint64_t body_bytes;  /* of the request */
+    uint64_t delay_usec;  /* from the moment that it had a connection until the headers */
     char request_id[160]; /* the server's; may be empty */
 };
 

@@ -194,7 +194,8 @@ static struct wire_outcome describe_outcome(const struct wire_call *call)
                                         "x-request-id"};
     struct wire_outcome outcome = {.status = call->answer.status,
                                    .retry_after = parse_retry_after(&call->answer),
-                                   .body_bytes = call->length};
+                                   .body_bytes = call->length,
+                                   .delay_usec = usec_since(call->connect_usec, call->answer_usec)};
     const char *id = NULL;
 
     for (size_t i = 0; !id && i < sizeof names / sizeof *names; i++)
