@@ -108,9 +108,12 @@ struct blob_ops {
     /* Starts a read. Returns 0 if it is already complete, BLOB_PENDING, or a negative errno. */
     int (*read)(struct blob_queue *queue, struct blob_io *io);
 
+    /* Optional. Whether the pending reads keep the store busy, if so many threads do the same. */
+    bool (*is_saturated)(struct blob_queue *queue, unsigned threads);
+
     /* Returns any pending read that is complete. -EAGAIN: no read is. With `wait` it blocks
-     * until one is, and returns -EAGAIN only after a signal, or after a fraction of a
-     * second in which a remote store has completed none. */
+     * until one is, and returns -EAGAIN only after a signal, after a fraction of a second in which
+     * a remote store has completed none, or when the queue is no longer saturated. */
     int (*complete)(struct blob_queue *queue, bool wait, struct blob_io **ret_io);
 
     /* Optional. Lets all pending and later reads complete soon, with any result. Any thread may

@@ -246,6 +246,14 @@ static int complete_run_read(void *context, struct copy_request **ret_request, b
     return finish_run_read((struct run_read *)io, io->result) == COPY_PENDING ? -EAGAIN : 0;
 }
 
+static bool store_is_saturated(void *context)
+{
+    const struct load_thread *thread = context;
+    const struct blob_ops *ops = thread->queue->blobs->ops;
+
+    return ops->is_saturated && ops->is_saturated(thread->queue, thread->job->plan.threads);
+}
+
 static void cancel_run_reads(void *context)
 {
     struct load_thread *thread = context;
@@ -404,6 +412,7 @@ static int run_load_job(struct load_job *job, struct error *error)
                                                     .close = close_source_thread,
                                                     .piece_length = measure_run,
                                                     .submit = start_run_read,
+                                                    .is_saturated = store_is_saturated,
                                                     .complete = complete_run_read,
                                                     .cancel = cancel_run_reads,
                                                     .describes_errors = true};

@@ -108,6 +108,11 @@ struct copy_endpoint_ops {
      * so the piece may be longer than the buffer. */
     uint64_t (*piece_length)(void *context, size_t object, uint64_t offset);
 
+    /* Optional, for sources with pending requests. Whether another one would only wait behind them.
+     * The engine then leaves its other buffers alone, so they need no pages. `complete` returns
+     * -EAGAIN when that changes. */
+    bool (*is_saturated)(void *context);
+
     /* Optional, for sinks. Returns memory in which the sink wants the next piece, or NULL. If it
      * can, the engine lets the source read the piece there instead of into a buffer. The sink gets
      * it as one or more requests, whose buffers are parts of this memory. */

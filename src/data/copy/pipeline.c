@@ -204,8 +204,14 @@ static void piece_read(struct pipeline *pipeline, struct piece *piece)
         read_finish(pipeline, piece, r);
 }
 
-/* Starts to read the next piece, unless it is known to be zero. False: all buffers are in use, or
- * everything was read. */
+static bool channel_is_saturated(const struct copy_channel *channel)
+{
+    return channel->pending > 0 && channel->ops->is_saturated &&
+           channel->ops->is_saturated(channel->context);
+}
+
+/* Starts to read the next piece, unless it is known to be zero. False: all buffers are in use, the
+ * source is saturated, or everything was read. */
 static bool pipeline_read(struct pipeline *pipeline)
 {
     struct piece *piece = pipeline->pieces, *end = piece + pipeline->count;
@@ -214,7 +220,7 @@ static bool pipeline_read(struct pipeline *pipeline)
 
     while (piece < end && piece->state != PIECE_FREE)
         piece++;
-    if (piece == end)
+    if (piece == end || channel_is_saturated(&pipeline->source))
         return false;
     if (!pipeline->current)
         pipeline->current = range_open(pipeline);

@@ -145,8 +145,9 @@ struct pack_queue {
     struct transfer_channel *channel; /* NULL until the first request */
     struct read_part *unsent, **unsent_end;
     size_t unsent_bytes;
-    bool has_skipped; /* a part that comes through the cache, since the last unsent one */
-    size_t pending;   /* requests */
+    bool has_skipped;  /* a part that comes through the cache, since the last unsent one */
+    size_t pending;    /* requests */
+    size_t saturation; /* the caller adds no read while so many are pending; 0: it does */
 
     uint64_t whole_bytes;      /* of the whole packs that are not finished */
     struct read_part *arrived; /* those that wait for their check */
@@ -165,6 +166,7 @@ int pack_queue_new(struct blobs *blobs, enum blob_access access, unsigned depth,
                    struct blob_queue **ret_queue);
 void pack_queue_free(struct blob_queue *queue);
 int pack_queue_read(struct blob_queue *queue, struct blob_io *io);
+bool pack_queue_is_saturated(struct blob_queue *queue, unsigned threads);
 int pack_queue_complete(struct blob_queue *queue, bool wait, struct blob_io **ret_io);
 void pack_queue_cancel(struct blob_queue *queue);
 

@@ -12,6 +12,7 @@ enum {
     WAIT_MSEC = 100,        /* the longest in `complete`, whose caller looks for signals */
     PART_BYTES = 512 << 10, /* stays in the cache of the processor while it arrives */
     CACHED_PART_BYTES = 2 << 20,
+    SPARE_REQUESTS = 2,
 };
 
 /* --- from a read to its parts --- */
@@ -217,6 +218,17 @@ int pack_queue_read(struct blob_queue *base, struct blob_io *io)
     return deliver_read(read);
 }
 
+/* The store should have its next requests at hand, also when it tries more connections. */
+bool pack_queue_is_saturated(struct blob_queue *base, unsigned threads)
+{
+    struct pack_queue *queue = (struct pack_queue *)base;
+    const size_t share = howmany((size_t)transfer_width(queue->set->transfer), threads);
+    const size_t enough = 2 * share + SPARE_REQUESTS;
+
+    queue->saturation = queue->pending >= enough ? enough : 0;
+    return queue->saturation > 0;
+}
+
 int pack_queue_complete(struct blob_queue *base, bool wait, struct blob_io **ret_io)
 {
     struct pack_queue *queue = (struct pack_queue *)base;
@@ -227,6 +239,10 @@ int pack_queue_complete(struct blob_queue *base, bool wait, struct blob_io **ret
         advance_queue(queue);
         if (queue->finished)
             break;
+        if (queue->pending < queue->saturation) {
+            queue->saturation = 0;
+            return -EAGAIN;
+        }
         if (!wait || clock_now_usec() >= end)
             return -EAGAIN;
         await_any_part(queue);

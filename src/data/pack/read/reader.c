@@ -274,6 +274,8 @@ static void yield_pack_reads_ahead(struct blobs *blobs)
 
     if (set->ahead)
         set->ahead->yields = true;
+    /* Nobody would read what the loads add. */
+    cache_limit_temporary(set->temporary, 0);
 }
 
 /* The cache is read like a directory once it has everything. */
@@ -354,6 +356,7 @@ struct blobs *blobs_of_packs(struct transfer *transfer, struct cache *cache,
                                         .queue_new = pack_queue_new,
                                         .queue_free = pack_queue_free,
                                         .read = pack_queue_read,
+                                        .is_saturated = pack_queue_is_saturated,
                                         .complete = pack_queue_complete,
                                         .cancel = pack_queue_cancel,
                                         .free = free_pack_set};

@@ -96,6 +96,29 @@ static void test_ranges_overlap(void **state)
     bench_free(&bench);
 }
 
+static bool is_always_saturated(void *context)
+{
+    (void)context;
+    return true;
+}
+
+/* The source completes the newest request first, so the pieces are in order only if it has one at a
+ * time. */
+static void test_a_saturated_source_gets_no_more(void **state)
+{
+    struct copy_endpoint_ops source = device_ops;
+    struct bench bench;
+
+    (void)state;
+    source.is_saturated = is_always_saturated;
+    bench_make(&bench, 1, 6);
+    bench.job.source.ops = &source;
+    bench.source.patient = true;
+    bench_copy(&bench);
+    assert_int_equal(bench.sink.out_of_order, 0);
+    bench_free(&bench);
+}
+
 static void test_fewer_buffers_than_wanted(void **state)
 {
     struct error error = ERROR_INIT;
@@ -263,6 +286,7 @@ int main(void)
         cmocka_unit_test(test_order_is_kept_where_wanted),
         cmocka_unit_test(test_reading_and_writing_overlap),
         cmocka_unit_test(test_ranges_overlap),
+        cmocka_unit_test(test_a_saturated_source_gets_no_more),
         cmocka_unit_test(test_fewer_buffers_than_wanted),
         cmocka_unit_test(test_digest_of_pending_source),
         cmocka_unit_test(test_zeros),
