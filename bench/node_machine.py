@@ -20,7 +20,7 @@ from typing import Any
 from prefetch import drop_pages
 from usage import Group
 
-from harness import SOURCE, alive, check, run, stores
+from harness import SOURCE, alive, check, read, run, stores
 from harness.slow_disk import SlowDisk
 from harness.snapshotctl import Workload
 
@@ -29,7 +29,9 @@ TENSOR_MIB = 8
 TIMEOUT = 3600
 PROFILE = {"name": "bench", "model": {"variables": ["BENCH_MODEL"]}}
 GPU_MEMORY = {"device": "direct", "staged": "driver"}  # by kind of workload
-S5CMD_OPTIONS = ["--concurrency", 32, "--part-size", 8]  # much faster than its defaults
+# Each peer is compared at its best. Many connections are the fastest through a link, and few the cheapest.
+S5CMD_CONNECTIONS = (32, 2)
+STREAMER_THREADS = (1, 4, 16)
 Watcher = Callable[[Group], contextlib.AbstractContextManager[Any]]
 
 
@@ -39,6 +41,7 @@ class Sample:
     processor: float
     answer: Any = None
     watcher: Any = None
+    connections: int = 0
 
 
 def write_model(path: pathlib.Path, megabytes: int) -> None:
@@ -59,6 +62,12 @@ def write_model(path: pathlib.Path, megabytes: int) -> None:
             piece = bytearray(os.pread(source.fileno(), MIB, start + index * MIB))
             piece[::2] = piece[::2].translate(bytes(value ^ copy for value in range(256)))
             target.write(piece)
+
+
+def count_connections() -> int:
+    """Those that were opened in this network namespace so far."""
+    names, values = (line.split() for line in read("/proc/net/snmp").splitlines() if line.startswith("Tcp:"))
+    return int(values[names.index("ActiveOpens")])
 
 
 def touch_memory(size: int) -> None:
@@ -117,10 +126,10 @@ class Node:
         os.sync()
         touch_memory(3 * self.workload_size)
         with self.limited(), watch(group) if watch else contextlib.nullcontext() as watcher:
-            begin = time.monotonic()
+            begin, opened = time.monotonic(), count_connections()
             text = run(*group.command(*command), env=os.environ | variables, timeout=TIMEOUT).stdout
             seconds = time.monotonic() - begin
-        return Sample(seconds, group.seconds(), text, watcher)
+        return Sample(seconds, group.seconds(), text, watcher, count_connections() - opened)
 
     # Stasis
 
@@ -225,11 +234,11 @@ class Node:
         authority = str(stores.authority()[0])
         return {**self.server.credentials(), "SSL_CERT_FILE": authority, "AWS_CA_BUNDLE": authority}
 
-    def s5cmd(self, via: Any = None) -> tuple[Sample, Sample]:
+    def s5cmd(self, via: Any = None, connections: int = S5CMD_CONNECTIONS[0]) -> tuple[Sample, Sample]:
         """Up and down. It writes to a tmpfs, as a restore writes to memory."""
         def copy(source: object, target: object) -> Sample:
             return self.measure([stores.tool("s5cmd"), "--endpoint-url", (via or self.server).origin, "cp",
-                                 *S5CMD_OPTIONS, source, target], self.peer_variables())
+                                 "--concurrency", connections, "--part-size", 8, source, target], self.peer_variables())
 
         url = f"s3:/{self.object_path}"
         with tempfile.TemporaryDirectory(prefix="stasis-bench-", dir="/dev/shm") as folder:
@@ -247,11 +256,12 @@ class Node:
 
         return request("PUT", "--upload-file", self.model / "model.safetensors"), request("GET")
 
-    def streamer(self) -> Sample:
+    def streamer(self, threads: int) -> Sample:
         """Reads what another peer has uploaded."""
         command = [stores.runtime("transformers") / "bin/python", "-I", SOURCE / "bench/streamer.py",
                    stores.runtime("streamer") / "site", f"s3:/{self.object_path}", self.size]
-        variables = {"AWS_ENDPOINT_URL": self.server.origin, "RUNAI_STREAMER_S3_USE_VIRTUAL_ADDRESSING": "0"}
+        variables = {"AWS_ENDPOINT_URL": self.server.origin, "RUNAI_STREAMER_S3_USE_VIRTUAL_ADDRESSING": "0",
+                     "RUNAI_STREAMER_CONCURRENCY": str(threads)}
         size, seconds, processor = self.measure(command, self.peer_variables() | variables).answer.split()[-3:]
         check(int(size) == self.size, f"expected the streamer to read {self.size} bytes, seen {size}")
         return Sample(float(seconds), float(processor))
