@@ -21,6 +21,7 @@ enum {
     CONTEXT_BYTES = 2 * WORD_BYTES, /* the bytes before a position that decide about it */
     READ_BYTES = 256 << 10,         /* stays in the cache of the processor */
     BATCH_BYTES = 2 << 20,          /* of chunks that get their digests together */
+    STREAM_BATCH_BYTES = INPUT_RANGE_BYTES + (1 << 20),
 };
 
 /* Changing these rules keeps snapshots readable, but new ones share nothing with them. */
@@ -35,12 +36,14 @@ static const struct chunker_rules {
     [CHUNK_SIZE_FIXED] = {CHUNK_BYTES_MAXIMUM, CHUNK_BYTES_MAXIMUM, 16, CHUNK_BYTES_MAXIMUM, 0},
 };
 
-/* Has a window of the file in memory. After a failure it goes on with zeros. */
+/* Has a window of the file in memory. After a failure it goes on with zeros. A stream needs no
+ * window: `data` then gets only bytes that are not in one piece there. */
 struct scanner {
     struct input_range *range;
     const struct chunker_rules *rules;
     int fd, result;
     struct error *error;
+    bool in_stream; /* the stream has all the bytes in its memory */
     char *data;
     uint64_t first, end; /* of the window */
     uint64_t kept;       /* the bytes from here on are still needed */
@@ -74,6 +77,34 @@ static const char *view_window(struct scanner *scanner, uint64_t position, uint6
     return scanner->data + (position - scanner->first);
 }
 
+/* Returns the memory of some bytes. A stream copies them to `*spare` if it has to, and advances it.
+ */
+static const char *view_bytes(struct scanner *scanner, uint64_t from, uint64_t to, char **spare)
+{
+    const struct pack_input *input = scanner->range->input;
+    const char *bytes;
+
+    if (!scanner->in_stream)
+        return view_window(scanner, from, to);
+    bytes = shard_stream_view(input->stream, input->shard, from, to - from);
+    if (bytes)
+        return bytes;
+    if (scanner->result == 0)
+        scanner->result =
+            pack_input_read(input, scanner->fd, *spare, to - from, from, scanner->error);
+    if (scanner->result < 0)
+        memset(*spare, 0, to - from);
+    bytes = *spare;
+    *spare += to - from;
+    return bytes;
+}
+
+/* The same, until the next call. */
+static const char *peek_bytes(struct scanner *scanner, uint64_t from, uint64_t to)
+{
+    return view_bytes(scanner, from, to, &(char *){scanner->data});
+}
+
 static uint64_t load_word(const char *bytes)
 {
     uint64_t word;
@@ -86,7 +117,7 @@ static uint64_t load_word(const char *bytes)
 static uint64_t find_candidate(struct scanner *scanner, uint64_t from, uint64_t to)
 {
     const uint64_t threshold = ~(UINT64_MAX >> scanner->rules->rarity);
-    const char *bytes = view_window(scanner, from, to);
+    const char *bytes = peek_bytes(scanner, from - CONTEXT_BYTES, to) + CONTEXT_BYTES;
 
 #pragma GCC unroll 8
     for (size_t i = 0; i < to - from; i += WORD_BYTES) {
@@ -127,7 +158,7 @@ static uint64_t pass_zero_pages(struct scanner *scanner, uint64_t from, uint64_t
     while (from < to && from % CHUNK_ALIGNMENT == 0) {
         const uint64_t next = MIN(from + CHUNK_ALIGNMENT, to);
 
-        if (!copy_is_zero(view_window(scanner, from, next), next - from))
+        if (!copy_is_zero(peek_bytes(scanner, from, next), next - from))
             break;
         from = next;
     }
@@ -208,20 +239,46 @@ static void digest_batch(struct scanner *scanner, struct chunk_coder *coder)
     const size_t count = scanner->range->count - scanner->digested;
     CLEANUP(free_ptr) struct sha256_text *texts = NULL;
     struct chunk *chunks;
-    const char *bytes;
+    char *spare = scanner->data;
 
     if (count == 0)
         return;
     chunks = scanner->range->chunks + scanner->digested;
     texts = allocate(count * sizeof *texts);
-    bytes = view_window(scanner, chunks->start, chunks[count - 1].start + chunks[count - 1].length);
+    if (!scanner->in_stream) /* so that it does not move between the chunks */
+        (void)view_window(scanner, chunks->start,
+                          chunks[count - 1].start + chunks[count - 1].length);
     for (size_t i = 0; i < count; i++)
-        texts[i] = (struct sha256_text){.data = bytes + (chunks[i].start - chunks->start),
-                                        .length = chunks[i].length};
+        texts[i] =
+            (struct sha256_text){.data = view_bytes(scanner, chunks[i].start,
+                                                    chunks[i].start + chunks[i].length, &spare),
+                                 .length = chunks[i].length};
     chunk_coder_digest_each(coder, texts, count);
     for (size_t i = 0; i < count; i++)
         chunks[i].digest = texts[i].digest;
     scanner->digested += count;
+}
+
+/* The more chunks there are, the fuller are the lanes that hash them. A stream has to copy only
+ * one small chunk for each of its blocks. */
+static bool has_full_batch(const struct scanner *scanner, uint64_t end)
+{
+    const struct input_range *range = scanner->range;
+    const bool takes_range = scanner->in_stream && range->chunk_size == CHUNK_SIZE_SMALL;
+
+    return end - range->chunks[scanner->digested].start >=
+           (takes_range ? STREAM_BATCH_BYTES : BATCH_BYTES);
+}
+
+static bool is_in_stream(const struct input_range *range, uint64_t limit)
+{
+    const struct pack_input *input = range->input;
+    /* See find_common_cut(). */
+    const uint64_t before =
+        range->exact_from ? 0 : rules_by_size[range->chunk_size].minimum + CONTEXT_BYTES;
+
+    return input->stream &&
+           shard_stream_is_in_memory(input->stream, input->shard, range->from - before, limit);
 }
 
 static int cut_between(struct scanner *scanner, struct chunk_coder *coder, uint64_t start,
@@ -243,7 +300,7 @@ static int cut_between(struct scanner *scanner, struct chunk_coder *coder, uint6
         }
         chunk.length = (uint32_t)(next - start);
         r = add_range_chunk(range, &chunk);
-        if (r == 0 && (next == end || next - range->chunks[scanner->digested].start >= BATCH_BYTES))
+        if (r == 0 && (next == end || has_full_batch(scanner, next)))
             digest_batch(scanner, coder);
     }
     return r;
@@ -268,6 +325,7 @@ int chunker_cut_range(struct input_range *range, int directory, struct chunk_cod
     range->count = 0;
     if (fd < 0)
         return fd;
+    scanner.in_stream = is_in_stream(range, scanner.limit);
     if (window) {
         const uint64_t end = range->exact_to ? range->to : find_common_cut(&scanner, range->to);
         const uint64_t start =

@@ -19,6 +19,7 @@
  * - The main thread looks each chunk up (index.c), and assigns new ones to packs (plan.c).
  * - Encoder threads read the chunks of a full pack again, and encode them into the spool. Chunks
  *   of files stay there if they need no encoding (pending-pack.c).
+ * - The same threads compute the digests of several encoded packs together (naming.c).
  * - stasis-transfer uploads the pack, unless the store has it (uploader.c).
  * - Cache writers add the pack to the node's cache meanwhile (uploader.c).
  *

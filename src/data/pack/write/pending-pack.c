@@ -38,13 +38,17 @@ int pending_pack_add(struct pending_pack *pending, const struct pending_chunk *c
     return 0;
 }
 
+uint64_t pending_pack_spool_bytes(const struct pending_pack *pending)
+{
+    return pending->bound + sizeof(struct artifact_token);
+}
+
 struct pack_encoder {
     struct pending_pack *pending;
     const struct pack_encoding *encoding;
     struct chunk_coder *coder;
-    struct sha256_state *digest;
     const struct pack_input *input; /* of `fd` */
-    int fd, spool;
+    int fd;
     char *buffer;     /* borrowed */
     bool has_encoded; /* so no later chunk is aligned, or stays in its file */
 };
@@ -52,7 +56,6 @@ struct pack_encoder {
 static void pack_encoder_done(struct pack_encoder *encoder)
 {
     chunk_coder_free(encoder->coder);
-    sha256_free(encoder->digest);
     close_fd(&encoder->fd);
 }
 
@@ -83,14 +86,12 @@ static int read_pending_chunk(struct pack_encoder *encoder, const struct pending
                                              item->chunk.length, item->chunk.start, error);
 }
 
-static int append_range(struct pack_encoder *encoder, struct transfer_segment range,
-                        const void *data)
+static int append_range(struct pack_encoder *encoder, struct transfer_segment range)
 {
     struct pending_pack *pending = encoder->pending;
     struct transfer_segment *last =
         pending->range_count ? &pending->ranges[pending->range_count - 1] : NULL;
 
-    sha256_update(encoder->digest, data, range.length);
     pending->object.bytes += range.length;
     if (last && last->fd == range.fd && last->offset + last->length == range.offset) {
         last->length += range.length;
@@ -106,11 +107,10 @@ static int append_spooled(struct pack_encoder *encoder, const void *data, size_t
                           struct error *error)
 {
     struct pending_pack *pending = encoder->pending;
-    int r = file_write_at(encoder->spool, data, length, pending->spooled);
+    int r = spool_file_write(pending->spool, data, length, pending->spooled);
 
     if (r < 0)
         return error_set(error, "out-of-memory", r, "Can't keep a pack in memory");
-    sha256_update(encoder->digest, data, length);
     pending->spooled += length;
     pending->object.bytes += length;
     return 0;
@@ -132,9 +132,9 @@ static int append_unchanged(struct pack_encoder *encoder, struct chunk *chunk, c
         return r < 0 ? r : append_spooled(encoder, data, chunk->length, error);
     }
     if (gap)
-        r = append_range(encoder, (struct transfer_segment){.fd = -1, .length = gap}, zeros);
+        r = append_range(encoder, (struct transfer_segment){.fd = -1, .length = gap});
     if (r == 0)
-        r = append_range(encoder, range, data);
+        r = append_range(encoder, range);
     return r < 0 ? report_no_memory_for_pack(error) : 0;
 }
 
@@ -159,19 +159,18 @@ static int encode_pending_chunk(struct pack_encoder *encoder, struct pending_chu
 }
 
 int pending_pack_encode(struct pending_pack *pending, const struct pack_encoding *encoding,
-                        int spool, struct error *error)
+                        struct spool_file *spool, struct error *error)
 {
     CLEANUP(free_ptr) char *buffer = malloc(CHUNK_BYTES_MAXIMUM);
     CLEANUP(pack_encoder_done)
     struct pack_encoder encoder = {.pending = pending,
                                    .encoding = encoding,
                                    .coder = chunk_coder_new(encoding->key),
-                                   .digest = sha256_begin(),
                                    .fd = -1,
-                                   .spool = spool,
                                    .buffer = buffer};
     int r = buffer ? 0 : report_no_memory_for_pack(error);
 
+    pending->spool = spool;
     for (size_t i = 0; r == 0 && i < pending->count; i++)
         r = encode_pending_chunk(&encoder, &pending->chunks[i], error);
     if (r == 0 && encoding->salted) {
@@ -179,7 +178,6 @@ int pending_pack_encode(struct pending_pack *pending, const struct pack_encoding
 
         r = append_spooled(&encoder, &salt, sizeof salt, error);
     }
-    pending->object.digest = sha256_finish(encoder.digest);
     return r;
 }
 
@@ -190,7 +188,7 @@ void pending_pack_done(struct pending_pack *pending)
     *pending = (struct pending_pack){0};
 }
 
-int pending_pack_open(const struct pending_pack *pending, int directory, int spool,
+int pending_pack_open(const struct pending_pack *pending, int directory,
                       struct upload_body *ret_body, struct error *error)
 {
     struct upload_body body = UPLOAD_BODY_INIT;
@@ -208,7 +206,7 @@ int pending_pack_open(const struct pending_pack *pending, int directory, int spo
     }
     if (pending->spooled > 0)
         body.segments[body.count++] =
-            (struct transfer_segment){.fd = spool, .length = pending->spooled};
+            (struct transfer_segment){.fd = pending->spool->fd, .length = pending->spooled};
     *ret_body = body;
     return 0;
 }

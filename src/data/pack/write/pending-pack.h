@@ -10,6 +10,7 @@
 
 #include "data/pack/coder.h"
 #include "data/pack/write/chunker.h"
+#include "data/pack/write/spool.h"
 #include "data/remote/transfer.h"
 
 struct pending_chunk {
@@ -30,9 +31,10 @@ struct pending_pack {
     uint64_t bound; /* the pack will not be longer, apart from its salt */
 
     /* Once it is encoded: ranges of the file of the first chunk, and then the spooled bytes. */
-    struct object object;
+    struct object object;            /* without its digest, until it is named */
     struct transfer_segment *ranges; /* `fd` is 0, or -1 for zeros */
     size_t range_count;
+    struct spool_file *spool; /* borrowed */
     uint64_t spooled;
 };
 
@@ -49,9 +51,13 @@ struct pack_encoding {
     bool salted; /* random bytes at its end make the pack differ from all others */
 };
 
-/* Completes the chunks and the object. `spool` is a file, which is written from its start. */
+/* Returns how many bytes its file of the spool must have room for. */
+uint64_t pending_pack_spool_bytes(const struct pending_pack *pending);
+
+/* Completes the chunks and the size of the object. `spool` is written from its start, and has to
+ * stay as long as the bytes of the pack are needed, unless none were spooled. */
 int pending_pack_encode(struct pending_pack *pending, const struct pack_encoding *encoding,
-                        int spool, struct error *error);
+                        struct spool_file *spool, struct error *error);
 
 void pending_pack_done(struct pending_pack *pending);
 
@@ -64,8 +70,8 @@ struct upload_body {
 
 #define UPLOAD_BODY_INIT ((struct upload_body){.fd = -1})
 
-/* For an encoded pack. `spool` stays the caller's, and may be -1 if nothing was spooled. */
-int pending_pack_open(const struct pending_pack *pending, int directory, int spool,
+/* For an encoded pack. */
+int pending_pack_open(const struct pending_pack *pending, int directory,
                       struct upload_body *ret_body, struct error *error);
 
 /* Makes a body of bytes in memory. */

@@ -255,6 +255,7 @@ static int settle_last_chunks(struct pipeline *pipeline, struct error *error)
     if (uploader_load(pipeline->uploader).confirming > 0)
         return 0;
     r = plan_finish(&pipeline->plan, error);
+    uploader_expect_end(pipeline->uploader);
     return r < 0 ? r : 1;
 }
 
@@ -264,7 +265,7 @@ static int upload_table(struct pipeline *pipeline, struct error *error)
     struct pack_layout *layout = &pipeline->layout;
     int r;
 
-    if (plan_next_pack(&pipeline->plan) || uploader_load(pipeline->uploader).encoding > 0)
+    if (plan_next_pack(&pipeline->plan) || uploader_load(pipeline->uploader).unnamed > 0)
         return 0;
     r = plan_make_table(pipeline->manifest, &pipeline->plan, layout, error);
     if (r == 0)

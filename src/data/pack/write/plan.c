@@ -350,9 +350,14 @@ void plan_record_pack(struct pack_plan *plan, const struct pending_pack *pending
 {
     struct chunk_index *index = &plan->index;
 
-    index->packs[pending->pack].object = pending->object;
+    index->packs[pending->pack].object.bytes = pending->object.bytes;
     for (size_t i = 0; i < pending->count; i++)
         index->chunks[pending->chunks[i].position] = pending->chunks[i].chunk;
+}
+
+void plan_record_name(struct pack_plan *plan, const struct pending_pack *pending)
+{
+    plan->index.packs[pending->pack].object.digest = pending->object.digest;
 }
 
 void plan_done(struct pack_plan *plan)

@@ -68,8 +68,10 @@ int plan_finish(struct pack_plan *plan, struct error *error);
 const struct pending_pack *plan_next_pack(const struct pack_plan *plan);
 struct pending_pack plan_take_pack(struct pack_plan *plan);
 
-/* Records where an encoded pack has its chunks. */
+/* Records where an encoded pack has its chunks, whose inputs are then no longer needed. The second
+ * records its digest. */
 void plan_record_pack(struct pack_plan *plan, const struct pending_pack *pending);
+void plan_record_name(struct pack_plan *plan, const struct pending_pack *pending);
 
 void plan_done(struct pack_plan *plan);
 
@@ -81,7 +83,7 @@ struct pack_layout {
     size_t pack_count;
 };
 
-/* Makes the table of chunks once all packs are encoded. `layout` is zero at first, and needs
+/* Makes the table of chunks once all packs are named. `layout` is zero at first, and needs
  * pack_layout_done() also after an error. "snapshot-chunks". */
 int plan_make_table(const struct manifest *manifest, const struct pack_plan *plan,
                     struct pack_layout *layout, struct error *error);

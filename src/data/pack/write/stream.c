@@ -311,6 +311,20 @@ const void *shard_stream_view(const struct shard_stream *stream, unsigned shard,
                : locate_block(stream, block) + offset % BLOCK_BYTES;
 }
 
+bool shard_stream_is_in_memory(const struct shard_stream *stream, unsigned number, uint64_t from,
+                               uint64_t to)
+{
+    const struct streamed_shard *shard = &stream->state->shards[number];
+
+    if (from < shard->released || to > shard->length)
+        return false;
+    for (from -= from % BLOCK_BYTES; from < to; from += BLOCK_BYTES) {
+        if (*block_entry(stream, number, from) == IN_FILE)
+            return false;
+    }
+    return true;
+}
+
 int shard_stream_read(const struct shard_stream *stream, unsigned number, int fd, void *data,
                       size_t length, uint64_t offset)
 {

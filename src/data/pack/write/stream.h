@@ -54,7 +54,11 @@ const atomic_uint_least64_t *shard_stream_waits(const struct shard_stream *strea
 /* Returns the memory of some bytes that are not released, or NULL if they are not in one piece. */
 const void *shard_stream_view(const struct shard_stream *stream, unsigned shard, uint64_t offset,
                               size_t length);
-/* Copies such bytes. `fd` is the file of the shard. Returns 0 or a negative errno. */
+/* Whether the shard has all bytes between two offsets, and none of them is in its file. */
+bool shard_stream_is_in_memory(const struct shard_stream *stream, unsigned shard, uint64_t from,
+                               uint64_t to);
+/* Copies bytes that are not released. `fd` is the file of the shard. Returns 0 or a negative errno.
+ */
 int shard_stream_read(const struct shard_stream *stream, unsigned shard, int fd, void *data,
                       size_t length, uint64_t offset);
 /* The packer has begun to work on the bytes before `offset`, so they no longer count as waiting. */

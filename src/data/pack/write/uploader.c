@@ -12,14 +12,16 @@
 #include <sys/statvfs.h>
 
 #include "base/basic/array.h"
+#include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "data/copy/thread-pool.h"
-#include "data/pack/write/spool.h"
+#include "data/pack/write/naming.h"
 
 enum {
     REQUESTS_MAXIMUM = 256, /* a pack on its way has up to two descriptors */
     ENCODERS_PER_CACHE_WRITER = 4,
-    READERS = 32, /* each waits for one connection */
+    READERS = 32,             /* each waits for one connection */
+    BATCH_WAIT_USEC = 250000, /* for more packs, while the store has nothing to do */
 };
 
 enum upload_kind { UPLOAD_PACK, UPLOAD_LAYER, UPLOAD_SHARED /* is only looked up */ };
@@ -32,8 +34,10 @@ struct upload_job {
     enum compression compression;
     bool salted;
     bool replaces; /* a copy that the store has, and does not deliver */
-    int spool;
-    unsigned users; /* of a new pack: its upload, and the cache */
+    struct spool_file *spool;
+    bool is_encoded;            /* so its job is to name it, and the rest of its batch */
+    struct upload_job *batched; /* the next of these */
+    unsigned users;             /* of a new pack: its upload, and the cache */
     struct upload_body body;
     struct transfer_request request;
     struct pool_job reading;            /* of the copy in the store */
@@ -51,6 +55,12 @@ struct uploader {
     int event;
     struct spool spool;
     unsigned threads, requests, confirming;
+    unsigned unnamed;         /* packs at any step before their lookup */
+    struct upload_job *batch; /* those that are encoded, and wait for others */
+    unsigned batch_count;
+    uint64_t batch_usec;  /* since when */
+    size_t batched_count; /* of the packs of all earlier batches */
+    bool expects_end;
     unsigned spooled_caching; /* packs that have a file of the spool, and wait for the cache */
     size_t asked;             /* of the packs that the plan wants */
     bool cache_is_urgent;
@@ -63,11 +73,25 @@ struct uploader {
 #define UPLOAD_OF(pointer, member) \
     ((struct upload_job *)(void *)((char *)(pointer)-offsetof(struct upload_job, member)))
 
+static void name_batch(struct upload_job *first, int directory)
+{
+    struct pending_pack *packs[SHA256_LANES];
+    size_t count = 0;
+
+    for (struct upload_job *pack = first; pack; pack = pack->batched)
+        packs[count++] = &pack->pending;
+    first->request.result = naming_digest_packs(packs, count, directory, &first->request.error);
+}
+
 static void run_encode_job(void *context, struct pool_job *job)
 {
     struct pack_encoding encoding = ((const struct uploader *)context)->encoding;
     struct upload_job *pack = UPLOAD_OF(job, job);
 
+    if (pack->is_encoded) {
+        name_batch(pack, encoding.directory);
+        return;
+    }
     encoding.compression = pack->compression;
     encoding.salted = pack->salted;
     pack->request.result =
@@ -80,7 +104,7 @@ static void run_cache_job(void *context, struct pool_job *job)
     const struct upload_job *pack = UPLOAD_OF(job, job);
     CLEANUP(upload_body_done) struct upload_body body = UPLOAD_BODY_INIT;
 
-    if (pending_pack_open(&pack->pending, setup->directory, pack->spool, &body, NULL) == 0)
+    if (pending_pack_open(&pack->pending, setup->directory, &body, NULL) == 0)
         cache_add_pack(setup->cache, &pack->pending.object, body.segments, body.count);
     else
         cache_miss_pack(setup->cache);
@@ -122,7 +146,7 @@ static struct upload_job *add_upload(struct uploader *uploader, enum upload_kind
     if (ARRAY_GROW(uploader->uploads, uploader->count) < 0)
         return NULL;
     upload = allocate(sizeof *upload);
-    *upload = (struct upload_job){.kind = kind, .spool = -1, .body = UPLOAD_BODY_INIT};
+    *upload = (struct upload_job){.kind = kind, .body = UPLOAD_BODY_INIT};
     return uploader->uploads[uploader->count++] = upload;
 }
 
@@ -133,7 +157,7 @@ static int report_too_many(struct error *error)
 
 static void release_upload(struct uploader *uploader, struct upload_job *upload)
 {
-    spool_return(&uploader->spool, &upload->spool);
+    spool_return(&uploader->spool, STEAL_PTR(upload->spool));
     upload_body_done(&upload->body);
     pending_pack_done(&upload->pending);
     error_done(&upload->request.error);
@@ -175,24 +199,27 @@ static int start_encoding(struct uploader *uploader, struct error *error)
     const struct pending_pack *pending;
 
     while (thread_pool_load(uploader->encoders) < 2 * uploader->threads &&
-           thread_pool_load(uploader->encoders) + uploader->requests < REQUESTS_MAXIMUM &&
+           uploader->unnamed + uploader->requests < REQUESTS_MAXIMUM &&
            (pending = plan_next_pack(uploader->plan))) {
-        CLEANUP(close_fd) int fd = -1;
+        struct spool_file *file = NULL;
         struct upload_job *pack;
-        int r = spool_take(&uploader->spool, pending->bound, &fd, error);
+        int r = spool_take(&uploader->spool, pending_pack_spool_bytes(pending), &file, error);
 
         if (r <= 0) {
             uploader->store_is_behind |= thread_pool_load(uploader->encoders) < uploader->threads;
             return r;
         }
         pack = add_upload(uploader, UPLOAD_PACK);
-        if (!pack)
+        if (!pack) {
+            spool_return(&uploader->spool, file);
             return report_too_many(error);
+        }
         pack->compression = choose_compression(uploader, pending);
         /* The same chunks would give the same pack as one that is archived. */
         pack->salted = !uploader->setup->search || uploader->plan->index.has_refusals;
         pack->pending = plan_take_pack(uploader->plan);
-        pack->spool = steal_fd(&fd);
+        pack->spool = file;
+        uploader->unnamed++;
         thread_pool_add(uploader->encoders, &pack->job);
     }
     return 0;
@@ -219,14 +246,15 @@ static void pass_to_cache(struct uploader *uploader, struct upload_job *pack)
     }
 }
 
-static void look_up_encoded(struct uploader *uploader, struct upload_job *pack)
+static void look_up_named(struct uploader *uploader, struct upload_job *pack)
 {
     const struct pending_pack *pending = &pack->pending;
     const struct sha256_hex hex = sha256_to_hex(&pending->object.digest);
     const bool needed = !json_object_get(uploader->requested, hex.text);
     const uint64_t bytes = needed ? pending->object.bytes : 0;
 
-    plan_record_pack(uploader->plan, pending);
+    plan_record_name(uploader->plan, pending);
+    uploader->unnamed--;
     atomic_fetch_add(uploader->setup->skipped,
                      pending->covered > bytes ? pending->covered - bytes : 0);
     if (!needed) {
@@ -234,11 +262,68 @@ static void look_up_encoded(struct uploader *uploader, struct upload_job *pack)
         return;
     }
     if (pending->spooled == 0)
-        spool_return(&uploader->spool, &pack->spool);
+        spool_return(&uploader->spool, STEAL_PTR(pack->spool));
     (void)json_object_set(uploader->requested, hex.text, json_true());
     pack->users = 1;
     submit_upload(uploader, pack, TRANSFER_OBJECT_HEAD);
     pass_to_cache(uploader, pack);
+}
+
+static void start_naming(struct uploader *uploader)
+{
+    uploader->batched_count += uploader->batch_count;
+    uploader->batch_count = 0;
+    thread_pool_add(uploader->encoders, &STEAL_PTR(uploader->batch)->job);
+}
+
+static bool is_batch_full(const struct uploader *uploader)
+{
+    return uploader->batch_count >=
+           naming_batch_size(uploader->batched_count, spool_capacity(&uploader->spool));
+}
+
+/* A source pauses between the parts of its snapshot. */
+static bool is_batch_due(const struct uploader *uploader)
+{
+    return is_batch_full(uploader) || (uploader->expects_end && !plan_next_pack(uploader->plan)) ||
+           (uploader->requests == 0 && thread_pool_load(uploader->encoders) == 0 &&
+            clock_now_usec() > uploader->batch_usec + BATCH_WAIT_USEC);
+}
+
+static void add_to_batch(struct uploader *uploader, struct upload_job *pack)
+{
+    plan_record_pack(uploader->plan, &pack->pending);
+    pack->is_encoded = true;
+    pack->batched = uploader->batch;
+    uploader->batch = pack;
+    if (uploader->batch_count++ == 0)
+        uploader->batch_usec = clock_now_usec();
+    if (is_batch_full(uploader))
+        start_naming(uploader);
+}
+
+static int take_from_encoders(struct uploader *uploader, struct error *error)
+{
+    for (struct pool_job *job; (job = thread_pool_take(uploader->encoders));) {
+        struct upload_job *pack = UPLOAD_OF(job, job);
+
+        if (pack->request.result < 0) {
+            error_move(error, &pack->request.error);
+            return pack->request.result;
+        }
+        if (!pack->is_encoded) {
+            add_to_batch(uploader, pack);
+            continue;
+        }
+        for (; pack; pack = pack->batched)
+            look_up_named(uploader, pack);
+    }
+    return 0;
+}
+
+void uploader_expect_end(struct uploader *uploader)
+{
+    uploader->expects_end = true;
 }
 
 static bool take_cached(struct uploader *uploader)
@@ -287,8 +372,7 @@ static int upload_missing(struct uploader *uploader, struct upload_job *upload, 
         record_shared_pack(uploader, upload, PACK_MISSING);
         return 0;
     }
-    r = pending_pack_open(&upload->pending, uploader->setup->directory, upload->spool,
-                          &upload->body, error);
+    r = pending_pack_open(&upload->pending, uploader->setup->directory, &upload->body, error);
     if (r == 0)
         submit_upload(uploader, upload, TRANSFER_OBJECT_PUT);
     return r;
@@ -426,15 +510,9 @@ int uploader_advance(struct uploader *uploader, struct error *error)
 
     while (take_cached(uploader)) {
     }
-    for (struct pool_job *job; (job = thread_pool_take(uploader->encoders));) {
-        struct upload_job *pack = UPLOAD_OF(job, job);
-
-        if (pack->request.result < 0) {
-            error_move(error, &pack->request.error);
-            return pack->request.result;
-        }
-        look_up_encoded(uploader, pack);
-    }
+    r = take_from_encoders(uploader, error);
+    if (r < 0)
+        return r;
     for (struct pool_job *job; uploader->readers && (job = thread_pool_take(uploader->readers));) {
         uploader->requests--;
         r = continue_upload(uploader, UPLOAD_OF(job, reading), error);
@@ -442,7 +520,11 @@ int uploader_advance(struct uploader *uploader, struct error *error)
             return r;
     }
     r = look_up_wanted(uploader, error);
-    return r < 0 ? r : start_encoding(uploader, error);
+    if (r == 0)
+        r = start_encoding(uploader, error);
+    if (r == 0 && uploader->batch && is_batch_due(uploader))
+        start_naming(uploader);
+    return r;
 }
 
 /* Returns whether `fd` is readable. The event is reset before the caller looks at the pools, so a
@@ -501,7 +583,7 @@ int uploader_put_layer(struct uploader *uploader, const char *layer, const void 
 
 struct uploader_load uploader_load(const struct uploader *uploader)
 {
-    return (struct uploader_load){.encoding = thread_pool_load(uploader->encoders),
+    return (struct uploader_load){.unnamed = uploader->unnamed,
                                   .requests = uploader->requests,
                                   .confirming = uploader->confirming};
 }

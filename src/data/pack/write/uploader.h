@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Uploads the full packs of a plan. Each is encoded by a thread, looked up in the store and sent,
- * while another thread adds it to the cache. Only uploader_await_cache() and
- * uploader_wait() wait.
+ * Uploads the full packs of a plan. Each is encoded by a thread, named together with others, looked
+ * up in the store and sent, while another thread adds it to the cache. Only uploader_await_cache()
+ * and uploader_wait() wait.
  */
 #pragma once
 
@@ -19,6 +19,9 @@ int uploader_start(const struct pipeline_setup *setup, struct pack_plan *plan, i
 /* See packer_raise_priority(). */
 void uploader_raise_priority(struct uploader *uploader);
 
+/* The plan has got its last pack, so none waits for more to be named with it. */
+void uploader_expect_end(struct uploader *uploader);
+
 /* Goes on with what threads have finished, and begins to encode the packs for which there is room.
  * Asks the store for the packs of other snapshots that the plan wants, and records the answers. */
 int uploader_advance(struct uploader *uploader, struct error *error);
@@ -32,7 +35,7 @@ int uploader_put_layer(struct uploader *uploader, const char *layer, const void 
                        size_t length, struct object *ret_object, struct error *error);
 
 struct uploader_load {
-    unsigned encoding;
+    unsigned unnamed; /* packs that it has taken from the plan */
     unsigned requests;
     unsigned confirming; /* of the requests */
 };

@@ -19,6 +19,7 @@
 #include "base/basic/array.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "data/pack/write/naming.h"
 #include "data/pack/write/plan.h"
 #include "data/pack/write/range-queue.h"
 
@@ -34,7 +35,9 @@ struct scene {
     char *data;
     size_t bytes;
     struct shard_stream *stream; /* NULL: the shard is in its file */
+    uint64_t stream_memory;      /* 0: any */
     struct pack_encoding encoding;
+    bool defers_packs; /* until all ranges are planned */
 
     struct range_queue *queue;
     struct pack_plan plan;
@@ -103,20 +106,20 @@ static void append_tensor(struct scene *scene, uint64_t seed, size_t length)
 
 static void write_shard(const struct scene *scene)
 {
-    CLEANUP(close_fd)
-    int fd = openat(scene->directory, "bulk/0", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (scene->stream ? 0 : O_TRUNC);
+    CLEANUP(close_fd) int fd = openat(scene->directory, "bulk/0", flags, 0600);
 
     assert_int_equal(file_write_all(fd, scene->data, scene->stream ? 0 : scene->bytes), 0);
 }
 
-static void keep_pack(struct scene *scene, const struct pending_pack *pending, int spool)
+static void keep_pack(struct scene *scene, const struct pending_pack *pending)
 {
     CLEANUP(upload_body_done) struct upload_body body = UPLOAD_BODY_INIT;
     char *pack = allocate(pending->object.bytes);
     struct sha256 digest;
     size_t length = 0;
 
-    assert_int_equal(pending_pack_open(pending, scene->directory, spool, &body, NULL), 0);
+    assert_int_equal(pending_pack_open(pending, scene->directory, &body, NULL), 0);
     for (size_t i = 0; i < body.count; length += body.segments[i++].length) {
         const struct transfer_segment *segment = &body.segments[i];
 
@@ -135,15 +138,30 @@ static void keep_pack(struct scene *scene, const struct pending_pack *pending, i
     scene->sent += length;
 }
 
+/* All that are full are named together. */
 static void encode_packs(struct scene *scene)
 {
-    while (plan_next_pack(&scene->plan)) {
-        CLEANUP(pending_pack_done) struct pending_pack pending = plan_take_pack(&scene->plan);
-        CLEANUP(close_fd) int spool = memfd_create("spool", MFD_CLOEXEC);
+    CLEANUP(spool_done) struct spool spool = spool_for_threads(1, UINT64_MAX);
+    struct pending_pack pending[SHA256_LANES], *batch[SHA256_LANES];
+    size_t count = 0;
 
-        assert_int_equal(pending_pack_encode(&pending, &scene->encoding, spool, NULL), 0);
-        plan_record_pack(&scene->plan, &pending);
-        keep_pack(scene, &pending, spool);
+    for (; plan_next_pack(&scene->plan); count++) {
+        struct spool_file *file;
+
+        assert_true(count < SHA256_LANES);
+        pending[count] = plan_take_pack(&scene->plan);
+        batch[count] = &pending[count];
+        assert_int_equal(spool_take(&spool, pending_pack_spool_bytes(batch[count]), &file, NULL),
+                         1);
+        assert_int_equal(pending_pack_encode(batch[count], &scene->encoding, file, NULL), 0);
+        plan_record_pack(&scene->plan, batch[count]);
+    }
+    assert_int_equal(naming_digest_packs(batch, count, scene->directory, NULL), 0);
+    for (size_t i = 0; i < count; i++) {
+        plan_record_name(&scene->plan, batch[i]);
+        keep_pack(scene, batch[i]);
+        spool_return(&spool, batch[i]->spool);
+        pending_pack_done(batch[i]);
     }
 }
 
@@ -161,7 +179,8 @@ static void plan_ranges(struct scene *scene)
             assert_in_range(r, 0, 1);
             scene->recut += (unsigned)r;
         } while (r > 0);
-        encode_packs(scene);
+        if (!scene->defers_packs)
+            encode_packs(scene);
     }
 }
 
@@ -181,14 +200,17 @@ static bool is_released(const struct scene *scene, uint64_t offset)
  * again. Returns whether the plan has to wait for the store in the end. */
 static bool stream_shard(struct scene *scene, bool store_answers)
 {
+    CLEANUP(close_fd) int fd = -1;
     int waits = 0;
 
     if (!scene->stream)
-        scene->stream = shard_stream_new(
-            &(struct stream_limits){.lead = 2 * INPUT_RANGE_BYTES, .maximum = UINT64_MAX});
+        scene->stream = shard_stream_new(&(struct stream_limits){
+            .lead = 2 * INPUT_RANGE_BYTES,
+            .maximum = scene->stream_memory ? scene->stream_memory : UINT64_MAX});
     write_shard(scene);
+    fd = openat(scene->directory, "bulk/0", O_WRONLY | O_CLOEXEC);
     for (size_t done; (done = shard_stream_length(scene->stream, 0)) < scene->bytes;) {
-        assert_int_equal(shard_stream_append(scene->stream, 0, -1, scene->data + done,
+        assert_int_equal(shard_stream_append(scene->stream, 0, fd, scene->data + done,
                                              MIN(MIB, scene->bytes - done), NULL),
                          0);
         assert_int_equal(range_queue_follow(scene->queue, scene->stream, NULL), 0);
@@ -465,6 +487,88 @@ static void test_the_manifest_must_have_what_was_streamed(void **state)
     assert_int_equal(range_queue_complete(scene->queue, &manifest, NULL), -EBADMSG);
 }
 
+/* The chunker reads a stream in place, except for the blocks that have gone to the file. */
+static void test_a_stream_is_cut_like_a_file(void **state)
+{
+    static const uint64_t counts_before[] = {0, 2000000, 2750000}; /* for each size of chunks */
+    struct scene *scene = *state;
+
+    for (size_t round = 0; round < 3; round++) {
+        CLEANUP(free_ptr) struct chunk *expected = NULL;
+        size_t count = 0;
+
+        for (size_t way = 0; way < 3; way++) {
+            begin_next_snapshot(scene, false);
+            scene->plan.chunk_count = counts_before[round];
+            append_tensor(scene, 1, 5 * MIB + 8);
+            append_tensor(scene, 0, 2 * MIB);
+            append_tensor(scene, 2, 12 * MIB - 8);
+            scene->stream_memory = way == 2 ? 12 * MIB : 0;
+            if (way > 0) {
+                assert_int_equal(unlinkat(scene->directory, "bulk/0", 0), 0);
+                assert_false(stream_shard(scene, true));
+            }
+            complete_snapshot(scene);
+            if (way == 0) {
+                count = scene->table.chunk_count;
+                expected = memcpy(allocate(count * sizeof *expected), scene->table.chunks,
+                                  count * sizeof *expected);
+            }
+            assert_int_equal(scene->table.chunk_count, count);
+            for (size_t i = 0; i < count; i++)
+                assert_int_equal(scene->table.chunks[i].length, expected[i].length);
+        }
+    }
+}
+
+/* keep_pack() compares each digest. A pack begins with zeros if its first chunk is not aligned. */
+static void test_packs_of_all_kinds_are_named_together(void **state)
+{
+    struct scene *scene = *state;
+
+    scene->encoding.compression = COMPRESSION_LZ4;
+    scene->defers_packs = true;
+    append_tensor(scene, 1, 13 * MIB);
+    append_masked(scene, 2, 10 * MIB, 0x0101010101010101);
+    complete_snapshot(scene);
+    assert_in_range(scene->pack_count, 6, SHA256_LANES);
+}
+
+static void test_a_batch_grows_and_leaves_room_in_the_spool(void **state)
+{
+    (void)state;
+    assert_int_equal(naming_batch_size(0, SPOOL_FILES_MAXIMUM), 1);
+    assert_int_equal(naming_batch_size(5, SPOOL_FILES_MAXIMUM), MIN(4, sha256_lanes()));
+    assert_int_equal(naming_batch_size(1000, SPOOL_FILES_SCARCE), 1);
+    assert_int_equal(naming_batch_size(1000, 16), MIN(4, sha256_lanes()));
+    assert_int_equal(naming_batch_size(1000, spool_for_threads(1, UINT64_MAX).wanted),
+                     sha256_lanes());
+}
+
+static void test_a_descriptor_of_the_spool_can_only_read(void **state)
+{
+    CLEANUP(spool_done) struct spool spool = spool_for_threads(1, UINT64_MAX);
+    struct spool_file *file;
+    char text[4];
+
+    (void)state;
+    assert_int_equal(spool_take(&spool, MIB, &file, NULL), 1);
+    assert_int_equal(spool_file_write(file, "one", sizeof text, 0), 0);
+    assert_int_equal(file_write_at(file->fd, "two", sizeof text, 0), -EPERM);
+    assert_int_equal(ftruncate(file->fd, 0), -1);
+    assert_int_equal(fallocate(file->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, MIB), -1);
+    assert_ptr_equal(mmap(NULL, MIB, PROT_WRITE, MAP_SHARED, file->fd, 0), MAP_FAILED);
+    assert_int_equal(file_read_at(file->fd, text, sizeof text, 0), 0);
+    assert_string_equal(text, "one");
+    assert_int_equal(spool_file_write(file, "two", sizeof text, MIB), -EFBIG);
+    spool_return(&spool, file);
+
+    assert_int_equal(spool_take(&spool, MIB + sizeof text, &file, NULL), 1);
+    assert_int_equal(spool_file_write(file, "two", sizeof text, MIB), 0);
+    assert_int_equal(spool.count, 1);
+    spool_return(&spool, file);
+}
+
 static void test_chunks_grow_in_a_large_snapshot(void **state)
 {
     struct scene *scene = *state;
@@ -526,6 +630,10 @@ int main(void)
         WITH_SCENE(test_a_stream_keeps_shared_bytes_until_the_store_has_answered),
         WITH_SCENE(test_a_stream_waits_a_while_for_more_of_a_pack),
         WITH_SCENE(test_the_manifest_must_have_what_was_streamed),
+        WITH_SCENE(test_a_stream_is_cut_like_a_file),
+        WITH_SCENE(test_packs_of_all_kinds_are_named_together),
+        cmocka_unit_test(test_a_batch_grows_and_leaves_room_in_the_spool),
+        cmocka_unit_test(test_a_descriptor_of_the_spool_can_only_read),
         WITH_SCENE(test_chunks_grow_in_a_large_snapshot),
         WITH_SCENE(test_two_terabytes_fit_into_an_artifact),
     };
