@@ -15,10 +15,11 @@
 
 #include "base/basic/log.h"
 #include "base/basic/text.h"
+#include "data/keys/hmac.h"
 
-enum { NONCE_BYTES = 12, TAG_BYTES = 16, STEP_BYTES = 1 << 30 /* libcrypto counts in an int */ };
+enum { TAG_BYTES = 16, STEP_BYTES = 1 << 30 /* libcrypto counts in an int */ };
 
-_Static_assert(NONCE_BYTES + TAG_BYTES == CIPHER_OVERHEAD_BYTES, "nothing else is added");
+_Static_assert(CIPHER_NONCE_BYTES + TAG_BYTES == CIPHER_OVERHEAD_BYTES, "nothing else is added");
 _Static_assert((int)CHUNK_CIPHER_BYTES == CIPHER_OVERHEAD_BYTES, "the table knows the overhead");
 
 enum purpose { CHUNK_DIGEST, CHUNK_KEY, CHUNK_NONCE, OBJECT_KEY, OBJECT_NONCE, PURPOSE_COUNT };
@@ -42,7 +43,7 @@ struct span {
 
 /* What a text is encrypted for. */
 struct binding {
-    enum purpose key, nonce;
+    enum purpose key;
     struct span name;       /* chooses the key */
     struct span associated; /* is authenticated; begins with `name`, and shows where it ends */
 };
@@ -126,17 +127,14 @@ static void run_gcm(struct cipher *cipher, const struct binding *binding, bool e
     }
 }
 
-static void encrypt_text(struct cipher *cipher, const struct binding *binding, struct span text,
-                         unsigned char *output)
+static void encrypt_text(struct cipher *cipher, const struct binding *binding,
+                         const struct sha256 *nonce, struct span text, unsigned char *output)
 {
-    unsigned char *tag = output + NONCE_BYTES + text.length;
-    struct sha256 nonce;
+    unsigned char *tag = output + CIPHER_NONCE_BYTES + text.length;
     int written;
 
-    calculate_hmac(cipher, cipher->subkeys[binding->nonce].bytes, binding->associated, text,
-                   &nonce);
-    memcpy(output, nonce.bytes, NONCE_BYTES);
-    run_gcm(cipher, binding, true, output, text, output + NONCE_BYTES);
+    memcpy(output, nonce->bytes, CIPHER_NONCE_BYTES);
+    run_gcm(cipher, binding, true, output, text, output + CIPHER_NONCE_BYTES);
     require_libcrypto(EVP_CipherFinal_ex(cipher->gcm, tag, &written) &&
                       EVP_CIPHER_CTX_ctrl(cipher->gcm, EVP_CTRL_AEAD_GET_TAG, TAG_BYTES, tag) > 0);
 }
@@ -152,8 +150,9 @@ static int decrypt_text(struct cipher *cipher, const struct binding *binding, st
     if (stored.length < CIPHER_OVERHEAD_BYTES)
         return -EBADMSG;
     length = stored.length - CIPHER_OVERHEAD_BYTES;
-    memcpy(tag, nonce + NONCE_BYTES + length, TAG_BYTES);
-    run_gcm(cipher, binding, false, nonce, (struct span){nonce + NONCE_BYTES, length}, output);
+    memcpy(tag, nonce + CIPHER_NONCE_BYTES + length, TAG_BYTES);
+    run_gcm(cipher, binding, false, nonce, (struct span){nonce + CIPHER_NONCE_BYTES, length},
+            output);
     require_libcrypto(EVP_CIPHER_CTX_ctrl(cipher->gcm, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, tag) > 0);
     if (EVP_CipherFinal_ex(cipher->gcm, tag, &written) > 0)
         return 0;
@@ -167,7 +166,7 @@ static struct binding bind_object(const char *label)
 {
     const struct span name = {label, strlen(label) + 1};
 
-    return (struct binding){OBJECT_KEY, OBJECT_NONCE, name, name};
+    return (struct binding){OBJECT_KEY, name, name};
 }
 
 void cipher_encrypt_object(const struct data_key *key, const char *label, const void *data,
@@ -175,8 +174,11 @@ void cipher_encrypt_object(const struct data_key *key, const char *label, const 
 {
     CLEANUP(free_cipher) struct cipher *cipher = cipher_new(key);
     const struct binding binding = bind_object(label);
+    const struct span text = {data, length};
+    struct sha256 nonce;
 
-    encrypt_text(cipher, &binding, (struct span){data, length}, output);
+    calculate_hmac(cipher, cipher->subkeys[OBJECT_NONCE].bytes, binding.associated, text, &nonce);
+    encrypt_text(cipher, &binding, &nonce, text, output);
 }
 
 int cipher_decrypt_object(const struct data_key *key, const char *label, const void *data,
@@ -197,21 +199,39 @@ struct sha256 cipher_digest_chunk(struct cipher *cipher, const void *data, size_
     return digest;
 }
 
+void cipher_digest_chunks(struct cipher *cipher, struct sha256_text *texts, size_t count)
+{
+    hmac_of_each(&cipher->subkeys[CHUNK_DIGEST], NULL, 0, texts, count);
+}
+
 /* The result points to `label`. */
 static struct binding bind_chunk(const struct chunk *chunk, struct chunk_label *label)
 {
     *label = (struct chunk_label){chunk->digest, htole32(chunk->length), htole32(chunk->form)};
     return (struct binding){
-        CHUNK_KEY, CHUNK_NONCE, {&label->digest, sizeof label->digest}, {label, sizeof *label}};
+        CHUNK_KEY, {&label->digest, sizeof label->digest}, {label, sizeof *label}};
 }
 
-void cipher_encrypt_chunk(struct cipher *cipher, const struct chunk *chunk, const void *encoded,
-                          size_t length, void *output)
+void cipher_encrypt_chunks(struct cipher *cipher, const struct chunk *chunks, size_t count,
+                           void *stored)
 {
-    struct chunk_label label;
-    const struct binding binding = bind_chunk(chunk, &label);
+    CLEANUP(free_ptr) struct chunk_label *labels = allocate((count + 1) * sizeof *labels);
+    CLEANUP(free_ptr) struct sha256_text *texts = allocate((count + 1) * sizeof *texts);
+    unsigned char *next = stored;
 
-    encrypt_text(cipher, &binding, (struct span){encoded, length}, output);
+    for (size_t i = 0; i < count; next += chunks[i++].stored) {
+        (void)bind_chunk(&chunks[i], &labels[i]);
+        texts[i] = (struct sha256_text){.data = next + CIPHER_NONCE_BYTES,
+                                        .length = chunks[i].stored - CIPHER_OVERHEAD_BYTES};
+    }
+    hmac_of_each(&cipher->subkeys[CHUNK_NONCE], labels, sizeof *labels, texts, count);
+    next = stored;
+    for (size_t i = 0; i < count; next += chunks[i++].stored) {
+        const struct binding binding = bind_chunk(&chunks[i], &labels[i]);
+
+        encrypt_text(cipher, &binding, &texts[i].digest,
+                     (struct span){texts[i].data, texts[i].length}, next);
+    }
 }
 
 int cipher_decrypt_chunk(struct cipher *cipher, const struct chunk *chunk, const void *stored,

@@ -7,7 +7,11 @@
 #include "base/basic/cleanup.h"
 #include "data/format/chunks.h"
 
-enum { DATA_KEY_BYTES = 32, CIPHER_OVERHEAD_BYTES = 12 + 16 /* nonce and tag of AES-256-GCM */ };
+enum {
+    DATA_KEY_BYTES = 32,
+    CIPHER_NONCE_BYTES = 12,
+    CIPHER_OVERHEAD_BYTES = CIPHER_NONCE_BYTES + 16, /* with the tag of AES-256-GCM */
+};
 
 /* Snapshots with the same data key can share chunks. */
 struct data_key {
@@ -32,10 +36,14 @@ struct cipher *cipher_new(const struct data_key *key);
 /* Returns the digest of a chunk with these bytes. Without the key, it shows nothing about them. */
 struct sha256 cipher_digest_chunk(struct cipher *cipher, const void *data, size_t length);
 
-/* Encrypts the `length` encoded bytes of a chunk for its `digest`, `length` and `form`. Equal
- * arguments give equal bytes. `output` has CIPHER_OVERHEAD_BYTES more than `length`. */
-void cipher_encrypt_chunk(struct cipher *cipher, const struct chunk *chunk, const void *encoded,
-                          size_t length, void *output);
+/* The same for several chunks, which is faster. */
+void cipher_digest_chunks(struct cipher *cipher, struct sha256_text *texts, size_t count);
+
+/* Encrypts chunks in place, each for its `digest`, `length` and `form`. Equal chunks give equal
+ * bytes. `stored` has the `stored` bytes of one after the other, and the encoded bytes of each
+ * begin after its first CIPHER_NONCE_BYTES. */
+void cipher_encrypt_chunks(struct cipher *cipher, const struct chunk *chunks, size_t count,
+                           void *stored);
 
 /* `output` has chunk_encoded_length() bytes. -EBADMSG: the bytes are altered, or belong to another
  * chunk or key. */

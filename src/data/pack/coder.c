@@ -5,9 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/basic/array.h"
 #include "base/basic/text.h"
 #include "data/copy/contents.h"
 #include "data/copy/floats.h"
+
+/* The queue has so much for each lane that computes nonces. Chunks differ in their lengths. */
+enum { QUEUED_LANE_BYTES = 256 << 10 };
 
 struct coder_buffer {
     char *bytes;
@@ -20,6 +24,8 @@ struct chunk_coder {
     struct compressor compressor;
     struct coder_buffer floats; /* for floats_encode() */
     struct coder_buffer crypt;  /* what was encrypted or decrypted last */
+    struct chunk *queued;       /* their bytes are in `crypt`, and not encrypted yet */
+    size_t queued_count, queued_bytes;
 };
 
 struct chunk_coder *chunk_coder_new(const struct data_key *key)
@@ -42,6 +48,7 @@ void chunk_coder_free(struct chunk_coder *coder)
     compressor_done(&coder->compressor);
     free(coder->floats.bytes);
     free(coder->crypt.bytes);
+    free(coder->queued);
     free(coder);
 }
 
@@ -55,12 +62,10 @@ struct sha256 chunk_coder_digest(struct chunk_coder *coder, const void *data, si
 
 void chunk_coder_digest_each(struct chunk_coder *coder, struct sha256_text *texts, size_t count)
 {
-    if (!coder->cipher) {
+    if (coder->cipher)
+        cipher_digest_chunks(coder->cipher, texts, count);
+    else
         sha256_of_each(texts, count);
-        return;
-    }
-    for (size_t i = 0; i < count; i++)
-        texts[i].digest = cipher_digest_chunk(coder->cipher, texts[i].data, texts[i].length);
 }
 
 static int reserve_buffer(struct coder_buffer *buffer, size_t size)
@@ -135,26 +140,51 @@ static int try_compression(struct chunk_coder *coder, enum compression method, s
     return try_library(coder, COMPRESSION_ZSTD, chunk, bytes);
 }
 
+static int compress_chunk(struct chunk_coder *coder, enum compression compression,
+                          struct chunk *chunk, const void **bytes)
+{
+    chunk->form = CHUNK_PLAIN;
+    chunk->cipher = CHUNK_CIPHER_NONE;
+    chunk->stored = chunk->length;
+    return try_compression(coder, compression, chunk, bytes);
+}
+
+int chunk_coder_queue(struct chunk_coder *coder, enum compression compression, const void *data,
+                      struct chunk *chunk)
+{
+    const size_t full = (size_t)sha256_lanes() * QUEUED_LANE_BYTES;
+
+    /* The buffer always gets the same size, so it does not move. Only what is used takes memory. */
+    if (compress_chunk(coder, compression, chunk, &data) < 0 ||
+        reserve_buffer(&coder->crypt, full + CHUNK_BYTES_MAXIMUM + CIPHER_OVERHEAD_BYTES) < 0 ||
+        ARRAY_GROW(coder->queued, coder->queued_count) < 0)
+        return -ENOMEM;
+    memcpy(coder->crypt.bytes + coder->queued_bytes + CIPHER_NONCE_BYTES, data, chunk->stored);
+    chunk->cipher = CHUNK_CIPHER_AES_GCM;
+    chunk->stored += CIPHER_OVERHEAD_BYTES;
+    coder->queued[coder->queued_count++] = *chunk;
+    coder->queued_bytes += chunk->stored;
+    return coder->queued_bytes >= full;
+}
+
+const void *chunk_coder_flush(struct chunk_coder *coder, size_t *ret_length)
+{
+    cipher_encrypt_chunks(coder->cipher, coder->queued, coder->queued_count, coder->crypt.bytes);
+    *ret_length = coder->queued_bytes;
+    free(STEAL_PTR(coder->queued));
+    coder->queued_count = coder->queued_bytes = 0;
+    return coder->crypt.bytes;
+}
+
 int chunk_encode(struct chunk_coder *coder, enum compression compression, const void *data,
                  struct chunk *chunk, const void **ret_stored)
 {
-    int r;
+    int r = coder->cipher ? chunk_coder_queue(coder, compression, data, chunk)
+                          : compress_chunk(coder, compression, chunk, &data);
 
-    chunk->form = CHUNK_PLAIN;
-    chunk->stored = chunk->length;
-    r = try_compression(coder, compression, chunk, &data);
     if (r < 0)
         return r;
-    chunk->cipher = coder->cipher ? CHUNK_CIPHER_AES_GCM : CHUNK_CIPHER_NONE;
-    if (coder->cipher) {
-        r = reserve_buffer(&coder->crypt, (size_t)chunk->stored + CIPHER_OVERHEAD_BYTES);
-        if (r < 0)
-            return r;
-        cipher_encrypt_chunk(coder->cipher, chunk, data, chunk->stored, coder->crypt.bytes);
-        chunk->stored += CIPHER_OVERHEAD_BYTES;
-        data = coder->crypt.bytes;
-    }
-    *ret_stored = data;
+    *ret_stored = coder->cipher ? chunk_coder_flush(coder, &(size_t){0}) : data;
     return 0;
 }
 

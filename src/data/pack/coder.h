@@ -29,6 +29,14 @@ void chunk_coder_digest_each(struct chunk_coder *coder, struct sha256_text *text
 int chunk_encode(struct chunk_coder *coder, enum compression compression, const void *data,
                  struct chunk *chunk, const void **ret_stored);
 
+/* With a key, this is faster than chunk_encode(). It sets the same fields, but the bytes come from
+ * chunk_coder_flush(). Returns 1 if that has to be called now, 0, or -ENOMEM. */
+int chunk_coder_queue(struct chunk_coder *coder, enum compression compression, const void *data,
+                      struct chunk *chunk);
+/* Returns the stored bytes of the queued chunks, one after the other. They are valid until the next
+ * use of the coder. */
+const void *chunk_coder_flush(struct chunk_coder *coder, size_t *ret_length);
+
 /* Decodes untrusted bytes to `data`, which has `chunk->length` bytes. It may be `stored` only for a
  * chunk that is stored unchanged. With `check`, compares the result with the digest. -EBADMSG: the
  * bytes are wrong, or the chunk's cipher does not fit the coder. -ENOMEM. */

@@ -14,7 +14,7 @@ enum {
     THREADS_SHARE = 16,
     PARENTS_SHARE = 16,
 
-    THREAD_BYTES = 8 << 20,                    /* a chunker and an encoder */
+    THREAD_BYTES = 8 << 20,                    /* a chunker, and an encoder with its queue */
     STREAM_LEAD_BYTES = 2 * INPUT_RANGE_BYTES, /* more than the packer needs for a range */
     /* So much of the stream is kept for the leads and for the ranges at work. */
     LEADS_SHARE = 4,

@@ -138,6 +138,23 @@ static int append_unchanged(struct pack_encoder *encoder, struct chunk *chunk, c
     return r < 0 ? report_no_memory_for_pack(error) : 0;
 }
 
+static int queue_for_cipher(struct pack_encoder *encoder, struct pending_chunk *item,
+                            const void *data, struct error *error)
+{
+    const struct pending_pack *pending = encoder->pending;
+    struct chunk *chunk = &item->chunk;
+    const int r = chunk_coder_queue(encoder->coder, encoder->encoding->compression, data, chunk);
+    size_t length;
+
+    if (r < 0)
+        return report_no_memory_for_pack(error);
+    chunk->offset = item == pending->chunks ? 0 : item[-1].chunk.offset + item[-1].chunk.stored;
+    if (r == 0 && item + 1 < pending->chunks + pending->count)
+        return 0;
+    data = chunk_coder_flush(encoder->coder, &length);
+    return append_spooled(encoder, data, length, error);
+}
+
 static int encode_pending_chunk(struct pack_encoder *encoder, struct pending_chunk *item,
                                 struct error *error)
 {
@@ -148,6 +165,8 @@ static int encode_pending_chunk(struct pack_encoder *encoder, struct pending_chu
 
     if (r < 0)
         return r;
+    if (encoder->encoding->key)
+        return queue_for_cipher(encoder, item, data, error);
     if (chunk_encode(encoder->coder, encoder->encoding->compression, data, chunk, &stored) < 0)
         return report_no_memory_for_pack(error);
     encoder->has_encoded |= stored != data || item->input != pending->chunks->input ||

@@ -252,12 +252,48 @@ static void test_ciphertext_is_bound_to_key_and_chunk(void **state)
 static void test_other_encoded_bytes_get_another_nonce(void **state)
 {
     CLEANUP(free_cipher) struct cipher *cipher = cipher_new(&key);
-    const struct chunk chunk = {.length = 100, .form = CHUNK_ZSTD};
+    const struct chunk chunk = {
+        .length = 100, .stored = 3 + CIPHER_OVERHEAD_BYTES, .form = CHUNK_ZSTD};
 
     (void)state;
-    cipher_encrypt_chunk(cipher, &chunk, "one", 3, stored);
-    cipher_encrypt_chunk(cipher, &chunk, "two", 3, decoded);
-    assert_memory_not_equal(stored, decoded, 12);
+    memcpy(stored + CIPHER_NONCE_BYTES, "one", sizeof "one");
+    memcpy(decoded + CIPHER_NONCE_BYTES, "two", sizeof "two");
+    cipher_encrypt_chunks(cipher, &chunk, 1, stored);
+    cipher_encrypt_chunks(cipher, &chunk, 1, decoded);
+    assert_memory_not_equal(stored, decoded, CIPHER_NONCE_BYTES);
+}
+
+/* The digest of a single chunk comes from libcrypto's HMAC. */
+static void test_a_batch_gets_the_digests_and_bytes_of_single_chunks(void **state)
+{
+    enum { COUNT = 140 };
+    CLEANUP(free_chunk_coder) struct chunk_coder *batch = chunk_coder_new(&key);
+    CLEANUP(free_chunk_coder) struct chunk_coder *single = chunk_coder_new(&key);
+    struct sha256_text texts[COUNT];
+    const char *bytes;
+    size_t length;
+
+    (void)state;
+    fill_data(TEXT);
+    for (size_t i = 0; i < COUNT; i++)
+        texts[i] = (struct sha256_text){.data = data + i, .length = i % 20 ? i : 3000 + i};
+    chunk_coder_digest_each(batch, texts, COUNT);
+    for (size_t i = 0; i < COUNT; i++) {
+        struct chunk chunk = {.length = (uint32_t)texts[i].length, .digest = texts[i].digest};
+
+        assert_int_equal(chunk_coder_queue(batch, COMPRESSION_ZSTD, data + i, &chunk), 0);
+    }
+    bytes = chunk_coder_flush(batch, &length);
+    for (size_t i = 0; i < COUNT; i++) {
+        const struct chunk chunk =
+            encode_chunk(single, COMPRESSION_ZSTD, data + i, (uint32_t)texts[i].length);
+
+        assert_true(sha256_equal(&chunk.digest, &texts[i].digest));
+        assert_memory_equal(bytes, stored, chunk.stored);
+        bytes += chunk.stored;
+        length -= chunk.stored;
+    }
+    assert_int_equal(length, 0);
 }
 
 int main(void)
@@ -271,6 +307,7 @@ int main(void)
         cmocka_unit_test(test_each_altered_byte_is_refused),
         cmocka_unit_test(test_ciphertext_is_bound_to_key_and_chunk),
         cmocka_unit_test(test_other_encoded_bytes_get_another_nonce),
+        cmocka_unit_test(test_a_batch_gets_the_digests_and_bytes_of_single_chunks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
