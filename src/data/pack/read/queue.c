@@ -11,7 +11,7 @@
 enum {
     WAIT_MSEC = 100,        /* the longest in `complete`, whose caller looks for signals */
     PART_BYTES = 512 << 10, /* stays in the cache of the processor while it arrives */
-    CACHED_PART_BYTES = 2 << 20,
+    LONG_PART_BYTES = 2 << 20,
     SPARE_REQUESTS = 2,
 };
 
@@ -95,8 +95,11 @@ static size_t count_part_chunks(const struct pack_queue *queue, const struct pac
 {
     /* A read that repairs the cache has short parts, because a damaged one is fetched again. */
     const bool cached = queue->set->base.cached && read->io->caller_checks;
+    /* The chunks of a short part would leave many lanes of SHA-256 empty. */
+    const bool in_lanes =
+        read->io->caller_checks && !queue->set->trusts_store && sha256_lanes() > 1;
     const struct chunk *first = chunks[0];
-    const uint64_t limit = first->offset + (cached ? CACHED_PART_BYTES : PART_BYTES);
+    const uint64_t limit = first->offset + (cached || in_lanes ? LONG_PART_BYTES : PART_BYTES);
     uint64_t end = first->offset + first->stored;
     size_t n = 1;
 
