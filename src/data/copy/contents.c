@@ -3,13 +3,15 @@
 
 #include <pthread.h>
 #include <stdint.h>
+#include <string.h>
 
-#include "data/copy/floats.h"
+#include "data/copy/floats-kernel.h"
 
 enum {
     SPOTS = 32,
     SPOT_BYTES = 32,
     SAMPLE_BYTES = SPOTS * SPOT_BYTES,
+    NUMBERS = SAMPLE_BYTES / 2,
     LENGTH_MINIMUM = 2 * SAMPLE_BYTES,
     VALUES = 256,
     /* Entropy is counted in integers, because logarithms of libraries differ in the last bit. */
@@ -19,6 +21,8 @@ enum {
 };
 
 static uint32_t logarithms[SAMPLE_BYTES + 1]; /* to the base 2, times BIT */
+/* Each count times its logarithm, and 1 in the high half unless it is 0: two sums for one load. */
+static uint64_t terms[SAMPLE_BYTES + 1];
 
 /* Squaring doubles the logarithm, so each step shows one more of its bits. */
 static void prepare_logarithms(void)
@@ -34,47 +38,49 @@ static void prepare_logarithms(void)
             mantissa = square >> bit;
         }
         logarithms[number] = result;
+        terms[number] = (uint64_t)number * result | UINT64_C(1) << 32;
     }
 }
 
 /* A small sample seems more orderly than the whole. The last term is Miller's correction. */
 static uint32_t estimate_entropy(const uint16_t counts[VALUES], uint32_t total)
 {
-    uint32_t sum = 0, found = 0;
+    uint64_t sums = 0;
+    uint32_t found;
 
-    for (size_t value = 0; value < VALUES; value++) {
-        sum += counts[value] * logarithms[counts[value]];
-        found += counts[value] > 0;
-    }
-    return logarithms[total] - sum / total + (found - 1) * (BIT * 72 / 100) / total;
+#pragma GCC unroll 8
+    for (size_t value = 0; value < VALUES; value++)
+        sums += terms[counts[value]];
+    found = (uint32_t)(sums >> 32);
+    return logarithms[total] - (uint32_t)sums / total + (found - 1) * (BIT * 72 / 100) / total;
 }
 
-static uint32_t entropy_of_bytes(const uint8_t *data, size_t stride)
+static uint32_t entropy_of_bytes(const uint8_t *bytes, uint32_t count)
 {
     uint16_t counts[VALUES] = {0};
 
-    for (size_t spot = 0; spot < SPOTS; spot++) {
-        for (size_t i = 0; i < SPOT_BYTES; i++)
-            counts[data[spot * stride + i]]++;
-    }
-    return estimate_entropy(counts, SAMPLE_BYTES);
+#pragma GCC unroll 8
+    for (size_t i = 0; i < count; i++)
+        counts[bytes[i]]++;
+    return estimate_entropy(counts, count);
 }
 
-/* `shift`: 8 for the symbols of the numbers, 0 for their rests. */
-static uint32_t entropy_of_part(const uint8_t *data, size_t stride, unsigned layout, unsigned shift)
+struct sample {
+    uint8_t bytes[2][SAMPLE_BYTES]; /* of the spots, and of the spots one byte further on */
+    uint8_t symbols[FLOATS_LAYOUT_COUNT][NUMBERS], rests[FLOATS_LAYOUT_COUNT][NUMBERS];
+};
+
+static void take_sample(const uint8_t *data, size_t length, struct sample *sample)
 {
-    uint16_t counts[VALUES] = {0};
+    const size_t stride = (length - SPOT_BYTES - 1) / (SPOTS - 1) / 2 * 2;
 
-    data += layout & FLOATS_ODD;
     for (size_t spot = 0; spot < SPOTS; spot++) {
-        for (size_t i = 0; i < SPOT_BYTES; i += 2) {
-            const unsigned parts =
-                floats_split(data + spot * stride + i, layout & FLOATS_EXCHANGED);
-
-            counts[(parts >> shift) % VALUES]++;
-        }
+        memcpy(sample->bytes[0] + spot * SPOT_BYTES, data + spot * stride, SPOT_BYTES);
+        memcpy(sample->bytes[1] + spot * SPOT_BYTES, data + spot * stride + 1, SPOT_BYTES);
     }
-    return estimate_entropy(counts, SAMPLE_BYTES / 2);
+    for (unsigned layout = 0; layout < FLOATS_LAYOUT_COUNT; layout++)
+        floats_best()->split(sample->bytes[layout & FLOATS_ODD], NUMBERS, layout & FLOATS_EXCHANGED,
+                             sample->symbols[layout], sample->rests[layout]);
 }
 
 struct contents contents_classify(const void *data, size_t length)
@@ -82,15 +88,15 @@ struct contents contents_classify(const void *data, size_t length)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     uint32_t bytes, least = UINT32_MAX;
     unsigned best = 0;
-    size_t stride;
+    struct sample sample;
 
     if (length < LENGTH_MINIMUM)
         return (struct contents){.kind = CONTENTS_MIXED};
     (void)pthread_once(&once, prepare_logarithms);
-    stride = (length - SPOT_BYTES - 1) / (SPOTS - 1) / 2 * 2;
-    bytes = entropy_of_bytes(data, stride);
+    take_sample(data, length, &sample);
+    bytes = entropy_of_bytes(sample.bytes[0], SAMPLE_BYTES);
     for (unsigned layout = 0; layout < FLOATS_LAYOUT_COUNT; layout++) {
-        const uint32_t symbols = entropy_of_part(data, stride, layout, 8);
+        const uint32_t symbols = entropy_of_bytes(sample.symbols[layout], NUMBERS);
 
         if (symbols < least) {
             least = symbols;
@@ -99,7 +105,7 @@ struct contents contents_classify(const void *data, size_t length)
     }
     /* The codec has to beat a code for single bytes. It stores the rests, so these must be flat. */
     if (least < SYMBOL_ENTROPY && 8 * BIT + least < 2 * bytes &&
-        entropy_of_part(data, stride, best, 0) >= FLAT_ENTROPY)
+        entropy_of_bytes(sample.rests[best], NUMBERS) >= FLAT_ENTROPY)
         return (struct contents){.kind = CONTENTS_FLOATS, .layout = best};
     return (struct contents){.kind = bytes >= FLAT_ENTROPY ? CONTENTS_FLAT : CONTENTS_MIXED};
 }

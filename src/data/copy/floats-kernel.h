@@ -23,10 +23,16 @@ enum {
     FLOATS_OTHERS_SHIFT = FLOATS_FIRST_SHIFT + FLOATS_SLOT_BITS,
 };
 
+static inline uint32_t floats_frequency_of(uint32_t entry)
+{
+    return FLOATS_SLOTS - (entry >> FLOATS_OTHERS_SHIFT);
+}
+
 struct floats_encoder {
     uint32_t states[FLOATS_LANES];
-    uint32_t entries[FLOATS_SYMBOLS];
+    uint32_t frequencies[FLOATS_SYMBOLS], entries[FLOATS_SYMBOLS];
     uint8_t *stream; /* grows downwards; a kernel may overwrite 16 bytes below it */
+    bool exchanged;
 };
 
 struct floats_decoder {
@@ -38,14 +44,26 @@ struct floats_decoder {
 };
 
 /* `count` is the number of numbers, a multiple of FLOATS_LANES. */
+typedef void floats_split_loop(const uint8_t *data, size_t count, bool exchanged, uint8_t *symbols,
+                               uint8_t *rests);
+/* Adds to `counts`. */
+typedef void floats_count_loop(const uint8_t *symbols, size_t count, bool exchanged,
+                               uint32_t counts[FLOATS_SYMBOLS]);
+/* From the last symbol to the first. */
+typedef void floats_encode_loop(struct floats_encoder *encoder, const uint8_t *symbols,
+                                size_t count);
+/* Stops after a round that has taken the stream beyond its end. */
+typedef void floats_decode_loop(struct floats_decoder *decoder, uint8_t *data, size_t count);
+
 struct floats_kernel {
-    void (*split)(const uint8_t *data, size_t count, bool exchanged, uint8_t *symbols,
-                  uint8_t *rests);
-    /* From the last symbol to the first. */
-    void (*encode)(struct floats_encoder *encoder, const uint8_t *symbols, size_t count);
-    /* Stops after a round that has taken the stream beyond its end. */
-    void (*decode)(struct floats_decoder *decoder, uint8_t *data, size_t count);
+    floats_split_loop *split;
+    floats_count_loop *count;
+    floats_encode_loop *encode;
+    floats_decode_loop *decode;
 };
 
-/* Only if the build has it, and the processor has AVX2. */
-const struct floats_kernel *floats_wide(void);
+/* Only for x86-64. */
+floats_split_loop floats_split_avx2;
+floats_count_loop floats_count_avx2;
+floats_encode_loop floats_encode_avx2;
+floats_decode_loop floats_decode_avx2, floats_decode_avx512;

@@ -3,14 +3,43 @@
  * calculate with that condition instead of branching. */
 #include "data/copy/floats-kernel.h"
 
+/* Returns the symbol of the number at `bytes` in the high byte, and its rest in the low one. */
+static uint16_t split_number(const uint8_t *bytes, bool exchanged)
+{
+    unsigned number = bytes[0] | (unsigned)bytes[1] << 8;
+    const unsigned difference = exchanged ? (number ^ number >> 7) & 7 : 0;
+
+    number ^= difference | difference << 7;
+    return (uint16_t)(number << 1 | number >> 15);
+}
+
 static void portable_split(const uint8_t *data, size_t count, bool exchanged, uint8_t *symbols,
                            uint8_t *rests)
 {
     for (size_t i = 0; i < count; i++) {
-        const uint16_t parts = floats_split(data + 2 * i, exchanged);
+        const uint16_t parts = split_number(data + 2 * i, exchanged);
 
         symbols[i] = (uint8_t)(parts >> 8);
         rests[i] = (uint8_t)parts;
+    }
+}
+
+/* Neighbours are often equal. In one table, each increment would wait for the one before it. */
+static void portable_count(const uint8_t *symbols, size_t count, bool exchanged,
+                           uint32_t counts[FLOATS_SYMBOLS])
+{
+    enum { TABLES = 8 };
+    uint32_t tables[TABLES][FLOATS_SYMBOLS + 16] = {{0}};
+
+    (void)exchanged;
+    for (size_t i = 0; i < count; i += TABLES) {
+#pragma GCC unroll 8
+        for (size_t table = 0; table < TABLES; table++)
+            tables[table][symbols[i + table]]++;
+    }
+    for (size_t table = 0; table < TABLES; table++) {
+        for (size_t symbol = 0; symbol < FLOATS_SYMBOLS; symbol++)
+            counts[symbol] += tables[table][symbol];
     }
 }
 
@@ -75,5 +104,7 @@ static void portable_decode(struct floats_decoder *decoder, uint8_t *data, size_
     decoder->stream = stream;
 }
 
-const struct floats_kernel floats_portable = {
-    .split = portable_split, .encode = portable_encode, .decode = portable_decode};
+const struct floats_kernel floats_portable = {.split = portable_split,
+                                              .count = portable_count,
+                                              .encode = portable_encode,
+                                              .decode = portable_decode};

@@ -32,31 +32,25 @@ static uint32_t make_entry(uint32_t symbol, uint32_t first, uint32_t frequency)
     return symbol | first << FLOATS_FIRST_SHIFT | (FLOATS_SLOTS - frequency) << FLOATS_OTHERS_SHIFT;
 }
 
-const struct floats_kernel *floats_best(void)
+const struct floats_kernel *floats_kernel_for(enum vectors vectors)
 {
 #if COPY_WIDE
-    if (__builtin_cpu_supports("avx2"))
-        return floats_wide();
+    static const struct floats_kernel kernels[] = {
+        [VECTORS_AVX2] = {floats_split_avx2, floats_count_avx2, floats_encode_avx2,
+                          floats_decode_avx2},
+        [VECTORS_AVX512] = {floats_split_avx2, floats_count_avx2, floats_encode_avx2,
+                            floats_decode_avx512}};
+
+    if (vectors != VECTORS_PORTABLE)
+        return &kernels[vectors];
 #endif
+    (void)vectors;
     return &floats_portable;
 }
 
-/* Neighbours are often equal. In one table, each increment would wait for the one before it. */
-static void count_symbols(const uint8_t *symbols, size_t count, uint32_t counts[FLOATS_SYMBOLS])
+const struct floats_kernel *floats_best(void)
 {
-    enum { TABLES = 8 };
-    uint32_t tables[TABLES][FLOATS_SYMBOLS + 16] = {{0}};
-
-    for (size_t i = 0; i < count; i += TABLES) {
-#pragma GCC unroll 8
-        for (size_t table = 0; table < TABLES; table++)
-            tables[table][symbols[i + table]]++;
-    }
-    memset(counts, 0, FLOATS_SYMBOLS * sizeof *counts);
-    for (size_t table = 0; table < TABLES; table++) {
-        for (size_t symbol = 0; symbol < FLOATS_SYMBOLS; symbol++)
-            counts[symbol] += tables[table][symbol];
-    }
+    return floats_kernel_for(vectors_widest());
 }
 
 static uint32_t *find_largest(uint32_t frequencies[FLOATS_SYMBOLS])
@@ -97,9 +91,10 @@ static void scale_counts(uint32_t frequencies[FLOATS_SYMBOLS], size_t count)
 }
 
 /* Also fills the entries. Returns the end of what it has written. */
-static uint8_t *write_frequencies(uint8_t *position, const uint32_t frequencies[FLOATS_SYMBOLS],
-                                  struct floats_encoder *encoder)
+static uint8_t *write_frequencies(uint8_t *position, struct floats_encoder *encoder)
 {
+    const uint32_t *frequencies = encoder->frequencies;
+
     for (uint32_t symbol = 0, first = 0; first < FLOATS_SLOTS; symbol++) {
         uint8_t absent = 0;
 
@@ -132,16 +127,15 @@ const void *floats_encode(const struct floats_kernel *kernel, unsigned layout, c
     const uint8_t *numbers = (const uint8_t *)data + parts.before;
     uint8_t *rests = (uint8_t *)buffer + HEAD_BYTES_MAXIMUM + 2 * parts.count;
     uint8_t head[HEAD_BYTES_MAXIMUM], *position, *end;
-    struct floats_encoder encoder = {.stream = rests};
-    uint32_t frequencies[FLOATS_SYMBOLS];
+    struct floats_encoder encoder = {.stream = rests, .exchanged = layout & FLOATS_EXCHANGED};
 
     end = mempcpy(rests + parts.count, data, parts.before);
     end = mempcpy(end, numbers + 2 * parts.count, parts.after);
-    kernel->split(numbers, parts.count, layout & FLOATS_EXCHANGED, end, rests);
-    count_symbols(end, parts.count, frequencies);
-    scale_counts(frequencies, parts.count);
+    kernel->split(numbers, parts.count, encoder.exchanged, end, rests);
+    kernel->count(end, parts.count, encoder.exchanged, encoder.frequencies);
+    scale_counts(encoder.frequencies, parts.count);
     head[0] = (uint8_t)layout;
-    position = write_frequencies(head + 1, frequencies, &encoder);
+    position = write_frequencies(head + 1, &encoder);
     for (size_t lane = 0; lane < FLOATS_LANES; lane++)
         encoder.states[lane] = FLOATS_STATE_MINIMUM;
     kernel->encode(&encoder, end, parts.count);

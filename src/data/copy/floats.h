@@ -11,6 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "data/copy/vectors.h"
+
 enum { FLOATS_BYTES_MINIMUM = 129, FLOATS_BYTES_MAXIMUM = 1 << 30 };
 
 /* Where the numbers are, and how they are split. The bits are part of the format. */
@@ -20,20 +22,13 @@ enum floats_layout {
     FLOATS_LAYOUT_COUNT = 4,
 };
 
-/* Returns the symbol of the number at `bytes` in the high byte, and its rest in the low one. */
-static inline uint16_t floats_split(const uint8_t *bytes, bool exchanged)
-{
-    unsigned number = bytes[0] | (unsigned)bytes[1] << 8;
-    const unsigned difference = exchanged ? (number ^ number >> 7) & 7 : 0;
-
-    number ^= difference | difference << 7;
-    return (uint16_t)(number << 1 | number >> 15);
-}
-
 /* The inner loops. All kernels give the same bytes, and refuse the same input. */
 struct floats_kernel;
 
 extern const struct floats_kernel floats_portable;
+
+/* `vectors` is at most vectors_widest(). */
+const struct floats_kernel *floats_kernel_for(enum vectors vectors);
 
 /* Returns the fastest kernel that this processor can run. */
 const struct floats_kernel *floats_best(void);

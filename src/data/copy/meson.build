@@ -3,8 +3,10 @@ if host_machine.cpu_family() == 'x86_64' and cc.has_argument('-mprefer-vector-wi
   # The hash functions and the codec for floats with wider registers, chosen at run time.
   # Without optimization, their vectors would be in memory, and tests would crawl.
   foreach name, kernels : {
-    'avx2': [['floats-wide.c', 'hash-wide.c', 'sha256-kernel.c'], ['-mavx2']],
-    'avx512': [['sha256-kernel.c'], ['-mavx512vl', '-mprefer-vector-width=256']],
+    'avx2': [['floats-wide-decode.c', 'floats-wide-encode.c', 'hash-wide.c', 'sha256-kernel.c'],
+      ['-mavx2']],
+    'avx512': [['floats-wide-decode.c', 'sha256-kernel.c'],
+      ['-mavx512bw', '-mavx512vl', '-mprefer-vector-width=256']],
   }
     copy_objects += static_library('copy-' + name, kernels[0],
       c_args: kernels[1], override_options: 'optimization=2', include_directories: source_dir,

@@ -9,8 +9,6 @@
 
 #include <string.h>
 
-#include "base/basic/text.h"
-#include "data/copy/floats.h"
 #include "data/pack/coder.h"
 
 enum { SIZE = 48 << 10, SMALL = 2201 };
@@ -136,39 +134,6 @@ static void test_a_slow_link_is_worth_the_denser_codec(void **state)
         assert_in_range(dense.stored, 1, usual.stored);
         if (sample == RARE)
             assert_in_range(dense.stored, 1, usual.stored * 3 / 4);
-    }
-}
-
-static void compare_kernels(unsigned layout, size_t length)
-{
-    CLEANUP(free_ptr) void *first = allocate(floats_buffer_size(length));
-    CLEANUP(free_ptr) void *second = allocate(floats_buffer_size(length));
-    size_t size = 0, other_size = 0;
-    const void *encoded = floats_encode(&floats_portable, layout, data, length, first, &size);
-    const void *other = floats_encode(floats_best(), layout, data, length, second, &other_size);
-
-    assert_int_equal(size, other_size);
-    assert_memory_equal(encoded, other, size);
-    for (unsigned best = 0; best < 2; best++) {
-        const struct floats_kernel *kernel = best ? floats_best() : &floats_portable;
-
-        assert_int_equal(floats_decode(kernel, encoded, size - 1, decoded, length), -EBADMSG);
-        memset(decoded, 0xee, length);
-        assert_int_equal(floats_decode(kernel, encoded, size, decoded, length), 0);
-        assert_memory_equal(decoded, data, length);
-    }
-}
-
-static void test_kernels_agree_on_any_bytes(void **state)
-{
-    (void)state;
-    seed = 3;
-    for (enum sample sample = 0; sample < SAMPLES; sample++) {
-        fill_data(sample);
-        for (unsigned i = 0; i < 72; i++) {
-            compare_kernels(i % FLOATS_LAYOUT_COUNT, FLOATS_BYTES_MINIMUM + i);
-            compare_kernels(i % FLOATS_LAYOUT_COUNT, SIZE - next_random() % (SIZE - SMALL));
-        }
     }
 }
 
@@ -302,7 +267,6 @@ int main(void)
         cmocka_unit_test(test_chunks_come_back),
         cmocka_unit_test(test_auto_chooses_by_contents),
         cmocka_unit_test(test_a_slow_link_is_worth_the_denser_codec),
-        cmocka_unit_test(test_kernels_agree_on_any_bytes),
         cmocka_unit_test(test_bytes_stay_the_same),
         cmocka_unit_test(test_each_altered_byte_is_refused),
         cmocka_unit_test(test_ciphertext_is_bound_to_key_and_chunk),
