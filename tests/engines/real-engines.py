@@ -219,6 +219,29 @@ def test_vllm(machine):
     equal(completion(8000)[0]["text"], " Paris.")
 
 
+@pytest.mark.parametrize("most", [20, 1])
+def test_the_canary_of_vllm_notices_faults(machine, most):
+    install(machine, "vllm")
+    plugins, faults = machine.folder / "plugins", machine.folder / "faults"
+    for folder in plugins / "faults-1.dist-info", faults:
+        folder.mkdir(parents=True)
+    shutil.copy(SOURCE / "tests/engines/vllm_faults.py", plugins)
+    (plugins / "faults-1.dist-info/METADATA").write_text("Metadata-Version: 2.1\nName: faults\nVersion: 1\n")
+    (plugins / "faults-1.dist-info/entry_points.txt").write_text("[vllm.general_plugins]\nf = vllm_faults:register\n")
+    machine.environment |= {"PYTHONPATH": str(plugins), "TEST_FAULTS": str(faults)}
+    start, checkpoint, restore = commands_of("docs/reference/engines.md")
+    source = machine.must(*start, "--max-logprobs", str(most))
+    machine.must(*checkpoint)
+    wait_until(lambda: not os.path.exists(f"/proc/{source['pid']}"), "the end of the source")
+    for fault in "weights", "decode":
+        (faults / fault).touch()
+        refusal = machine.call(*restore).stdout
+        print(refusal)
+        contains(refusal, "canary-differs")
+        (faults / fault).unlink()
+    machine.must(*restore)
+
+
 def test_vllm_without_sleep_mode(machine):
     install(machine, "vllm")
     start, *others = commands_of("docs/reference/engines.md")
