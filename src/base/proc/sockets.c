@@ -366,14 +366,15 @@ static int request_dump(int netlink, const void *request, size_t length)
     return 0;
 }
 
-static int dump_inet(int netlink, int family, int type, struct socket_table *table)
+/* `states` has a bit for each enum socket_state. */
+static int dump_inet(int netlink, int family, int type, uint32_t states, struct socket_table *table)
 {
     struct inet_diag_req_v2 request = {
         .sdiag_family = (uint8_t)family,
         .sdiag_protocol = type == SOCK_STREAM ? IPPROTO_TCP : IPPROTO_UDP,
         /* The kernel adds the keys of TCP_MD5SIG to this extension. */
         .idiag_ext = type == SOCK_STREAM ? 1 << (INET_DIAG_INFO - 1) : 0,
-        .idiag_states = ~(1U << SOCKET_TIME_WAIT), /* these belong to no process any more */
+        .idiag_states = states,
     };
     int r = request_dump(netlink, &request, sizeof request);
 
@@ -407,11 +408,13 @@ static const struct socket_kind {
 
 static int dump_all(int netlink, struct socket_table *table)
 {
+    const uint32_t states = ~(1U << SOCKET_TIME_WAIT); /* these belong to no process any more */
     int r = 0;
 
     for (size_t i = 0; r == 0 && i < sizeof kinds / sizeof kinds[0]; i++)
-        r = kinds[i].family == AF_UNIX ? dump_unix(netlink, table)
-                                       : dump_inet(netlink, kinds[i].family, kinds[i].type, table);
+        r = kinds[i].family == AF_UNIX
+                ? dump_unix(netlink, table)
+                : dump_inet(netlink, kinds[i].family, kinds[i].type, states, table);
     table->peers_known = r == 0;
     return r;
 }
@@ -644,4 +647,23 @@ int socket_table_read(pid_t pid, struct socket_table *ret, struct error *error)
     socket_table_sort(&table);
     *ret = table;
     return 0;
+}
+
+bool socket_port_is_silent(pid_t pid, uint16_t port)
+{
+    CLEANUP(socket_table_done) struct socket_table table = SOCKET_TABLE_INIT;
+    CLEANUP(close_fd) int directory = -1, netlink = -1;
+
+    if (process_open(pid, &directory, NULL) < 0)
+        return false;
+    netlink = open_netlink_in_namespace(directory);
+    if (netlink < 0 ||
+        dump_inet(netlink, AF_INET, SOCK_STREAM, 1U << SOCKET_LISTENING, &table) < 0 ||
+        dump_inet(netlink, AF_INET6, SOCK_STREAM, 1U << SOCKET_LISTENING, &table) < 0)
+        return false;
+    for (size_t i = 0; i < table.count; i++) {
+        if (table.entries[i].local_port == port)
+            return false;
+    }
+    return true;
 }

@@ -67,6 +67,11 @@ struct socket_table {
 int socket_table_read(pid_t pid, struct socket_table *ret, struct error *error);
 void socket_table_done(struct socket_table *table);
 
+/* Whether it is certain that nobody listens on a TCP port in the network namespace of a process.
+ * This is much faster than socket_table_read(), for which the kernel walks all slots of its table
+ * of connections. It may fork in the same way. */
+bool socket_port_is_silent(pid_t pid, uint16_t port);
+
 /* Returns the socket with this inode number, or NULL. */
 const struct socket_entry *socket_table_find(const struct socket_table *table, uint64_t inode);
 

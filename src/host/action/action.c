@@ -20,6 +20,7 @@ enum {
     DEFAULT_TIMEOUT_USEC = 60000000,
     FIRST_PERIOD_USEC = 10000,
     LONGEST_PERIOD_USEC = 500000,
+    LISTENER_LOOK_USEC = 40000,
     /* How long the workload gets to close its connections. After a timeout it may hang. */
     CLOSING_USEC = 5000000,
     CLOSING_AFTER_TIMEOUT_USEC = 200000,
@@ -206,6 +207,25 @@ static int pause_before_attempt(const struct action_run *run, uint64_t usec, str
     return r == -ETIMEDOUT && until < run->deadline ? 0 : r;
 }
 
+/* The pause ends as soon as a program listens, unless the action has a period of its own. */
+static int pause_or_await_listener(const struct action_run *run, uint64_t usec,
+                                   const struct error *last, struct error *error)
+{
+    const struct hook_attempt *attempt = &run->attempt;
+    int r;
+
+    if (!error_is(last, "hook-address") || json_object_get(attempt->action, "periodSeconds") ||
+        !hook_address_is_silent(attempt))
+        return pause_before_attempt(run, usec, error);
+    do {
+        const uint64_t part = usec < LISTENER_LOOK_USEC ? usec : LISTENER_LOOK_USEC;
+
+        r = pause_before_attempt(run, part, error);
+        usec -= part;
+    } while (r == 0 && usec > 0 && hook_address_is_silent(attempt));
+    return r;
+}
+
 /* A wrong port looks like a model that is still loading, so only the user can tell them apart. */
 static void note_long_wait(struct action_run *run, const struct error *failure)
 {
@@ -240,7 +260,7 @@ static int repeat_attempts(struct action_run *run, struct error *error)
     CLEANUP(error_done) struct error last = ERROR_INIT;
     int r;
 
-    while ((r = pause_before_attempt(run, pause, error)) == 0) {
+    while ((r = pause_or_await_listener(run, pause, &last, error)) == 0) {
         CLEANUP(error_done) struct error failure = ERROR_INIT;
 
         announce_attempt(run, &last);

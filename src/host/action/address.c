@@ -151,20 +151,36 @@ static int check_unix_listener(const struct chosen_sockets *listeners, const cha
                      "No process of the workload listens on the unix socket %s", shown);
 }
 
-int hook_address_find(const struct hook_attempt *attempt, struct hook_address *ret_address,
-                      struct error *error)
+/* It has no host yet, and may have no port. */
+static struct hook_address read_named_address(const struct hook_attempt *attempt)
 {
     const json_t *http = json_object_get(attempt->action, "http");
-    CLEANUP(chosen_sockets_done) struct chosen_sockets listeners = {0};
     struct hook_address address = {.socket = json_string_value(json_object_get(http, "socket")),
                                    .port =
                                        (uint16_t)json_integer_value(json_object_get(http, "port"))};
-    int r;
 
     if (!address.socket && address.port == 0) {
         address.socket = attempt->target->socket;
         address.port = (uint16_t)attempt->target->port;
     }
+    return address;
+}
+
+bool hook_address_is_silent(const struct hook_attempt *attempt)
+{
+    const struct hook_address address = read_named_address(attempt);
+
+    return !address.socket && address.port != 0 &&
+           socket_port_is_silent(attempt->target->pid, address.port);
+}
+
+int hook_address_find(const struct hook_attempt *attempt, struct hook_address *ret_address,
+                      struct error *error)
+{
+    CLEANUP(chosen_sockets_done) struct chosen_sockets listeners = {0};
+    struct hook_address address = read_named_address(attempt);
+    int r;
+
     r = chosen_sockets_read(attempt->target->pid, is_stream_listener,
                             &(bool){address.socket != NULL}, &listeners, error);
     if (r == 0 && !address.socket && address.port == 0)

@@ -24,3 +24,6 @@ char *hook_address_text(const struct hook_address *address);
  * and the errors of hook_step_run() and workload_enter(). */
 int hook_address_connect(const struct hook_attempt *attempt, const struct hook_address *address,
                          int *ret_fd, struct error *error);
+
+/* Whether the action has a TCP port on which nobody listens. This costs little. */
+bool hook_address_is_silent(const struct hook_attempt *attempt);
