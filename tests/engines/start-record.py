@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rules for what a start of the flag depends on (docs/reference/read-files.md). differential.py mixes changes."""
 import contextlib
+import json
 import os
 import pathlib
+import re
 import shlex
 import signal
 import tempfile
@@ -91,6 +93,15 @@ def test_a_deleted_key_that_was_open_does_not_come_back(machine, home):
     (home / "key").unlink()
     equal(expect_saved(machine, *command, why=f"{home}/key is gone", cwd=home), "none")
     equal(os.listdir(home), [])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("path, waits", [("/etc/passwd", False), ("key", True)])
+def test_a_restore_compares_first_only_if_it_could_bring_a_file_back(machine, home, path, waits):
+    write(home / "key", "secret")
+    expect_saved(machine, *server(machine, f"kept = open('{path}')", "''"), cwd=home)
+    manifest, = machine.folder.glob("store/auto-*/versions/1/manifest.json")
+    equal(json.loads(manifest.read_text())["start_record"], {"open": waits})
 
 
 def test_a_file_that_becomes_readable(machine, home):
@@ -202,6 +213,20 @@ def test_a_kernel_without_a_trace_saves_nothing(machine, home):
     hidden = "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /sys/kernel/btf; exec "$@"', "sh"
     expect_unsaved(machine, *server(machine, "", "''"), before=hidden, cwd=home,
                    why="Not saved: Can't trace a start without /sys/kernel/btf/vmlinux")
+
+
+@pytest.mark.long
+def test_modules_are_hashed_while_the_start_is_busy(machine, home):
+    def bytes_read():
+        recorder = find_recorder(machine)
+        return int(re.search(r"rchar: (\d+)", (recorder / "io").read_text())[1]) if recorder else 0
+
+    shell(home, "truncate -s 48M module.py")
+    command = server(machine, "os.stat('module.py')\nwhile not os.path.exists('go'): os.system('sleep 0.1')", "''")
+    start = Start(machine, *command, cwd=home)
+    start.wait_for(lambda: bytes_read() >= 48 << 20, "the hash of the module")
+    (home / "go").touch()
+    contains(start.line(), ", and saved ")
 
 
 def test_the_trace_ends_with_the_save_and_the_record_goes_on(machine, home):

@@ -16,7 +16,7 @@
 #define READ_FILES_NAME "read-files.json"
 
 /* Member of the manifest, with a complete record: {"open": BOOLEAN}, which says whether the
- * processes have some of its files open. */
+ * processes have one of its files open that a restore may bring back. */
 #define START_RECORD_MEMBER "start_record"
 
 enum { READ_FILES_MAXIMUM = 32768, READ_PATHS_MAXIMUM = 200000, READ_NAMES_MAXIMUM = 500000 };

@@ -315,11 +315,15 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
 }
 
-void lookups_hash_modules(struct lookups *lookups)
+void lookups_hash_modules(struct lookups *lookups, uint64_t until_usec)
 {
-    for (size_t i = 0; lookups->has_new_modules && i < lookups->count; i++)
-        if (lookups->all[i]->uses & LOOKUP_READ && !lookups->all[i]->contents)
-            lookups->all[i]->contents = lookups_hash_unchanged(lookups, lookups->all[i]);
+    for (size_t i = 0; lookups->has_new_modules && i < lookups->count; i++) {
+        if (!(lookups->all[i]->uses & LOOKUP_READ) || lookups->all[i]->contents)
+            continue;
+        lookups->all[i]->contents = lookups_hash_unchanged(lookups, lookups->all[i]);
+        if (clock_now_usec() >= until_usec)
+            return;
+    }
     lookups->has_new_modules = false;
 }
 

@@ -81,8 +81,9 @@ void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t 
 void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use);
 void lookups_note_listing(struct lookups *lookups, struct lookup *lookup);
 
-/* Takes the fingerprints of Python modules, which are left out while the start imports them. */
-void lookups_hash_modules(struct lookups *lookups);
+/* Takes the fingerprints of Python modules, which are left out while a call is handled. At that
+ * time of clock_now_usec(), it leaves the rest for the next call. */
+void lookups_hash_modules(struct lookups *lookups, uint64_t until_usec);
 
 /* Looks at a path again, and returns a new object with the fingerprint of what it is now. */
 json_t *lookups_renew(struct lookups *lookups, struct lookup *lookup, bool hashes);

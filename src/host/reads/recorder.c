@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "base/basic/ipc-document.h"
 #include "base/basic/ipc.h"
@@ -30,6 +31,10 @@
 
 /* A pause after each batch of events saves the workload the cost of waking this process. */
 enum { PAUSE_MSEC = 10, ATTACH_TIMEOUT_MSEC = 5000, ANSWER_TIMEOUT_MSEC = 50000 };
+
+/* A start is saved as soon as it is ready, and its clients would wait for the fingerprints that are
+ * missing then. So some are taken after each pause, few enough to keep up with the events. */
+enum { HASHING_USEC = 3000 };
 
 enum { STOP_TIMEOUT_MSEC = 1000 };
 enum { QUIET_MSEC = 5000 };   /* without events: the workload has imported its modules */
@@ -183,13 +188,13 @@ static void record_until_end(struct recorder *recorder, int socket)
                                  {.fd = recorder->listener, .events = POLLIN},
                                  {.fd = recorder->start_listener, .events = POLLIN},
                                  {.fd = recorder->start_session, .events = POLLIN}};
-        const bool has_new_modules =
-            start ? start->lookups.has_new_modules : recorder->record.has_new_modules;
-        const int quiet = has_new_modules ? QUIET_MSEC : -1;
-        const int ready = poll(waits, sizeof waits / sizeof *waits, pauses ? PAUSE_MSEC : quiet);
+        const bool hashes = start && start->lookups.has_new_modules;
+        const int quiet = recorder->record.has_new_modules ? QUIET_MSEC : -1;
+        const int ready =
+            poll(waits, sizeof waits / sizeof *waits, pauses || hashes ? PAUSE_MSEC : quiet);
 
-        if (ready == 0 && !pauses && start)
-            lookups_hash_modules(&start->lookups);
+        if (ready == 0 && hashes)
+            lookups_hash_modules(&start->lookups, clock_now_usec() + HASHING_USEC);
         else if (ready == 0 && !pauses)
             read_record_hash_modules(&recorder->record);
         if (waits[0].revents)

@@ -221,7 +221,7 @@ json_t *start_record_describe(struct start_record *record, struct read_names *na
     if (!lookups->problem.code) {
         read_names_resolve_caches(names);
         read_names_keep_folder(names, record->directory);
-        lookups_hash_modules(lookups);
+        lookups_hash_modules(lookups, UINT64_MAX);
     }
     for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++)
         if (lookups->all[i]->is_watched && has_use(lookups->all[i], LOOKUP_OWN))

@@ -169,7 +169,8 @@ static void collect_optional_folders(const struct capture *capture, json_t *entr
 }
 
 /* Returns a new object with copies of the entries that a restore compares, by their real paths. */
-static json_t *choose_compared_entries(const struct capture *capture, json_t *entries)
+static json_t *choose_compared_entries(const struct capture *capture, json_t *entries,
+                                       bool only_own)
 {
     json_auto_t *optional = json_object();
     json_t *chosen = json_object(), *entry;
@@ -181,7 +182,7 @@ static json_t *choose_compared_entries(const struct capture *capture, json_t *en
     {
         json_t *inode = json_object_get(capture->reads.databases, real);
 
-        if (is_entry_exempt(capture, entry, real) ||
+        if ((only_own && !entry_has(entry, "own")) || is_entry_exempt(capture, entry, real) ||
             !(fingerprint_exists(entry) || entry_has(entry, "type")))
             continue;
         entry = json_copy(entry);
@@ -198,16 +199,15 @@ static json_t *choose_compared_entries(const struct capture *capture, json_t *en
 
 static int check_own_entries(const struct capture *capture, json_t *entries, struct error *error)
 {
-    json_auto_t *chosen = choose_compared_entries(capture, entries);
+    json_auto_t *chosen = choose_compared_entries(capture, entries, true);
     const struct capture_container *container = capture->source.container;
     const char *real;
     json_t *entry;
 
     json_object_foreach(chosen, real, entry)
     {
-        const struct mount *mount = container && entry_has(entry, "own")
-                                        ? mount_table_find_path(&container->view.mounts, real)
-                                        : NULL;
+        const struct mount *mount =
+            container ? mount_table_find_path(&container->view.mounts, real) : NULL;
 
         if (entry_has(entry, "rewritten") && entry_has(entry, "differs"))
             return error_set(error, "file-changed", 0,
@@ -273,18 +273,29 @@ int capture_start_record_check(const struct capture *capture, struct error *erro
     return r < 0 ? r : check_own_entries(capture, reads->paths, error);
 }
 
+/* Most programs have a file of their locale mapped, which no snapshot contains. */
+static bool may_be_brought_back(const struct capture *capture, const json_t *entry,
+                                const char *real)
+{
+    const struct capture_container *container = capture->source.container;
+
+    return entry_has(entry, "open") &&
+           (entry_has(entry, "own") ||
+            kept_file_limit(real, container ? &container->view.mounts : NULL, false) > 0);
+}
+
 static json_t *list_compared_entries(const struct capture *capture, json_t *entries,
                                      struct similar_notes *changed, bool *has_open)
 {
     static const char *const private_members[] = {"changed", "differs", "open", "rewritten",
                                                   "unread"};
-    json_auto_t *chosen = choose_compared_entries(capture, entries);
+    json_auto_t *chosen = choose_compared_entries(capture, entries, false);
     json_t *list = json_array(), *entry;
     const char *real;
 
     json_object_foreach(chosen, real, entry)
     {
-        *has_open |= entry_has(entry, "open");
+        *has_open |= may_be_brought_back(capture, entry, real);
         if (json_is_true(json_object_get(entry, "changed")))
             similar_notes_add(changed, READ_FILE_CHANGED_NOTE, real);
         for (size_t i = 0; i < sizeof private_members / sizeof *private_members; i++)
