@@ -173,6 +173,24 @@ def test_source(setup):
 
 
 @pytest.mark.long
+def test_probe_awaits_wake(setup):
+    """A probe waits for a source that is being woken, but not for one that CRIU has yet to save"""
+    with Labelled(setup) as pod:
+        (pod.data / "faults").write_text("hang /checkpoint/restore\n")
+        (pod.control / ".waking").touch()  # of an operation that was killed
+        operation = pod.order(SOURCE, fault="capture-check:stop")
+        pod.await_start()
+        operation.await_stop()
+        equal((pod.control / ".waking").exists(), False)
+        operation.process.send_signal(signal.SIGCONT)
+        pod.container.wait_text("POST /checkpoint/restore")
+        begun = time.monotonic()
+        contains(pod.probe(), "is saved before it gets requests")
+        equal(time.monotonic() - begun >= 0.9, True, "that the probe has waited")
+        operation.kill(with_children=True)
+
+
+@pytest.mark.long
 def test_killed_before_prepare(setup):
     """The gate leaves a started source alone, and the next operation saves it"""
     with Labelled(setup) as pod:

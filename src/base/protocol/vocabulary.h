@@ -168,6 +168,8 @@
 /* Exists while the program must not get traffic: a source that is prepared, or a copy that has not
  * passed its hooks. */
 #define SENTINEL_UNFIT ".unfit"
+/* From the agent: the source is being woken, so a probe that waits disturbs no checkpoint. */
+#define SENTINEL_WAKING ".waking"
 /* From the agent: the source serves again, although SENTINEL_PROGRESS is still locked. The startup
  * probe writes it too, when it succeeds. */
 #define SENTINEL_RELEASED ".released"

@@ -12,10 +12,11 @@
 
 enum hooks_stage {
     /* Of a checkpoint: */
-    HOOKS_READY, /* the source could serve; it is warmed up next */
-    HOOKS_WARM,  /* the source is ready and warm; it is prepared and saved next */
-    HOOKS_AWAKE, /* it serves again, after a success or a failure. The snapshot may be incomplete.
-                    Comes in the process that has woken it, which may have outlived the caller */
+    HOOKS_READY,  /* the source could serve; it is warmed up next */
+    HOOKS_WARM,   /* the source is ready and warm; it is prepared and saved next */
+    HOOKS_WAKING, /* it runs, and is not frozen again. Comes like the next one */
+    HOOKS_AWAKE,  /* it serves again, after a success or a failure. The snapshot may be incomplete.
+                     Comes in the process that has woken it, which may have outlived the caller */
     /* Of a restore whose snapshot has hooks: */
     HOOKS_EXPECTED, /* nothing is changed yet. The copy will be ended unless HOOKS_PASSED follows */
     HOOKS_RUNNING,  /* the copy runs; it is woken and asked next */

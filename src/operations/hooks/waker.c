@@ -326,10 +326,13 @@ static int wake_source(struct waker_process *self, struct error *error)
     const struct waker *waker = &self->waker;
     const bool has_actions = json_array_size(json_object_get(waker->method, "prepare")) > 0 ||
                              json_array_size(method_source_wake(waker->method)) > 0;
+    const struct hooks_options *options = waker->plan.options;
     int r = await_running_source(self, error);
 
-    if (r < 0 || (!has_actions && !waker->plan.options->is_gated))
+    if (r < 0 || (!has_actions && !options->is_gated))
         return r;
+    if (options->on_stage)
+        options->on_stage(options->context, HOOKS_WAKING, 0, 0);
     r = run_wake_actions(self, &failure);
     /* The canary shows that the source serves. A request can crash an engine that is known to
      * sleep. */

@@ -77,9 +77,9 @@ struct control control_open(void)
 {
     /* A restore brings the library of its snapshot only where no file of that name exists. */
     static const char *const stale[] = {
-        SENTINEL_PROGRESS, SENTINEL_COLD_START, SENTINEL_START_SOURCE,
-        SENTINEL_SOURCE,   SENTINEL_STARTED,    SENTINEL_UNFIT,
-        SENTINEL_RELEASED, SENTINEL_ABANDONED,  PART_GPU_LIBRARY};
+        SENTINEL_PROGRESS, SENTINEL_COLD_START, SENTINEL_START_SOURCE, SENTINEL_SOURCE,
+        SENTINEL_STARTED,  SENTINEL_UNFIT,      SENTINEL_RELEASED,     SENTINEL_ABANDONED,
+        SENTINEL_WAKING,   PART_GPU_LIBRARY};
     struct control control = control_find();
     CLEANUP(free_ptr) char *complete = NULL, *failed = NULL;
 

@@ -20,7 +20,7 @@
 enum {
     NAME_MAXIMUM = 64,
     STATUS_CLOSED = 1,
-    HANDOVER_LOOKS = 50,
+    HANDOVER_LOOKS = 90,
     HANDOVER_LOOK_MSEC = 10,
     ABANDONED_SECONDS = 30, /* for an agent to come back and wake the program */
     GRACE_SECONDS = 10,
@@ -78,16 +78,24 @@ static enum gate_state read_gate_state(const struct control *control, bool agent
     return control_has(control, SENTINEL_STARTED) ? GATE_SAVING : GATE_STARTING;
 }
 
-/* A restore lets the probe run a few milliseconds before the entry point has taken the copy over.
- * The next probe would come a whole second later. */
+/* Before that, a probe that waits would disturb CRIU. */
+static bool is_gate_about_to_open(const struct control *control, enum gate_state state)
+{
+    if (state == GATE_SAVING)
+        return control_has(control, SENTINEL_WAKING);
+    return state == GATE_RESTORING &&
+           (control_has(control, SENTINEL_RELEASED) ||
+            (control_has(control, SENTINEL_UNFIT) && control_has(control, SENTINEL_RESTORED)));
+}
+
+/* While a source or a copy is woken and tested, each probe waits until the next one is due, which
+ * is a second later. So the pod gets ready as soon as the gate opens. */
 static enum gate_state await_gate_state(const struct control *control)
 {
     for (int looks = 0;; looks++) {
         enum gate_state state = read_gate_state(control, control_agent_is_working(control));
 
-        if (state != GATE_RESTORING || looks == HANDOVER_LOOKS ||
-            !(control_has(control, SENTINEL_RELEASED) ||
-              (control_has(control, SENTINEL_UNFIT) && control_has(control, SENTINEL_RESTORED))))
+        if (looks == HANDOVER_LOOKS || !is_gate_about_to_open(control, state))
             return state;
         clock_sleep_msec(HANDOVER_LOOK_MSEC);
     }

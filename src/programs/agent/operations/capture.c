@@ -138,6 +138,8 @@ static void on_source_stage(void *context, enum hooks_stage stage, pid_t pid, pi
     (void)inner_pid;
     if (stage == HOOKS_READY)
         sidecars_set_ready(operation);
+    if (stage == HOOKS_WAKING)
+        gate_mark_waking(operation);
     if (stage == HOOKS_AWAKE)
         gate_release(operation);
     if (stage != HOOKS_WARM)

@@ -37,13 +37,25 @@ bool gate_has_sentinel(const struct operation *operation, const char *name)
 
 void gate_mark_unfit(struct operation *operation)
 {
+    const struct container *container = &operation->container;
+    const char *control = operation->order->control;
     CLEANUP(error_done) struct error error = ERROR_INIT;
 
     if (operation->gate_lock >= 0 &&
-        notify_sentinel(&operation->container, operation->order->control, SENTINEL_UNFIT, "",
-                        &error) < 0)
+        (notify_sentinel(container, control, SENTINEL_UNFIT, "", &error) < 0 ||
+         notify_remove_sentinel(container, control, SENTINEL_WAKING, &error) < 0))
         operation_note(operation, "Only a lock keeps requests from the container: %s",
                        error.message);
+}
+
+/* Without the file, the pod only gets ready a moment later. */
+void gate_mark_waking(const struct operation *operation)
+{
+    CLEANUP(error_done) struct error error = ERROR_INIT;
+
+    if (operation->gate_lock >= 0)
+        (void)notify_sentinel(&operation->container, operation->order->control, SENTINEL_WAKING, "",
+                              &error);
 }
 
 void gate_release(struct operation *operation)

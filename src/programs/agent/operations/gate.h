@@ -21,5 +21,8 @@ bool gate_has_sentinel(const struct operation *operation, const char *name);
 /* Keeps the gate closed also if all processes of the operation are killed. */
 void gate_mark_unfit(struct operation *operation);
 
+/* Lets the probe wait for gate_release(), until gate_mark_unfit(). */
+void gate_mark_waking(const struct operation *operation);
+
 /* Opens the gate, although the operation continues. */
 void gate_release(struct operation *operation);

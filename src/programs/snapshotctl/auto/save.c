@@ -96,6 +96,8 @@ static void report_source_stage(void *context, enum hooks_stage stage, pid_t pid
 
     (void)pid;
     (void)inner_pid;
+    if (stage == HOOKS_WAKING)
+        return;
     attempt_send_stage(save->child, stage == HOOKS_READY   ? ATTEMPT_READY
                                     : stage == HOOKS_AWAKE ? ATTEMPT_AWAKE
                                                            : ATTEMPT_PREPARED);
