@@ -192,7 +192,7 @@ def test_probe_awaits_wake(setup):
 
 @pytest.mark.long
 def test_killed_before_prepare(setup):
-    """The gate leaves a started source alone, and the next operation saves it"""
+    """The gate leaves a started source alone. The next operation has no record of its start, and lets it serve"""
     with Labelled(setup) as pod:
         operation = pod.order(SOURCE, fault="hooks-warm:stop")
         pod.await_start()
@@ -201,7 +201,7 @@ def test_killed_before_prepare(setup):
         contains(pod.probe(), "is saved before it gets requests")
         (pod.data / "faults").unlink()
         operation.kill()
-        equal(pod.order(SOURCE).result().get("code"), None)
+        equal((pod.order(SOURCE).result().get("code"), pod.probe()), ("reads-unknown", "open"))
 
 
 def test_killed_operation(setup):
@@ -230,13 +230,10 @@ def abandoned_source(setup):
 
 @pytest.mark.long
 def test_killed_waker(setup):
-    """The next operation wakes the source, and saves it. The gate opens before that operation ends"""
+    """The next operation wakes the source and opens the gate, although it has no record of the start"""
     with abandoned_source(setup) as pod:
-        operation = pod.order(SOURCE, fault="agent-done-file:stop")
-        operation.await_stop()
+        equal(pod.order(SOURCE).result().get("code"), "reads-unknown")
         equal((pod.probe(), pod.state()["asleep"]), ("open", False))
-        operation.process.send_signal(signal.SIGCONT)
-        equal(operation.result().get("code"), None)
 
 
 def test_nobody_wakes(setup):
