@@ -138,6 +138,16 @@ static void a_part_may_have_other_symbols(void **state)
     }
 }
 
+/* A lane that counts in a byte must not overflow. */
+static void long_runs_of_a_symbol_are_counted(void **state)
+{
+    CLEANUP(free_ptr) uint8_t *data = allocate(LONGEST);
+
+    (void)state;
+    memset(data + LONGEST / 4, 1, LONGEST - LONGEST / 4);
+    check_numbers(data, 0, LONGEST);
+}
+
 static void kernels_refuse_the_same_damage(void **state)
 {
     (void)state;
@@ -174,6 +184,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(kernels_give_the_same_bytes_and_get_them_back),
         cmocka_unit_test(a_part_may_have_other_symbols),
+        cmocka_unit_test(long_runs_of_a_symbol_are_counted),
         cmocka_unit_test(kernels_refuse_the_same_damage),
     };
 
