@@ -295,12 +295,13 @@ static int advance_phases(struct pipeline *pipeline, struct error *error)
 
 static int choose_wait_msec(const struct pipeline *pipeline)
 {
+    const unsigned jobs =
+        thread_pool_load(pipeline->chunkers) + uploader_load(pipeline->uploader).working;
+
     if (!is_following(pipeline))
         return -1;
-    return thread_pool_load(pipeline->chunkers) >= pipeline->threads ||
-                   plan_next_pack(&pipeline->plan)
-               ? BUSY_POLL_MSEC
-               : STREAM_POLL_MSEC;
+    return jobs >= pipeline->threads || plan_next_pack(&pipeline->plan) ? BUSY_POLL_MSEC
+                                                                        : STREAM_POLL_MSEC;
 }
 
 /* The phases come after the uploader, so that they have seen all that happened before the wait. */

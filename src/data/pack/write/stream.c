@@ -25,7 +25,8 @@ enum {
     SHARD_BLOCKS = 1 << 16, /* the most that one shard has at a time */
     /* The kernel gives the pages of one mapping to one thread at a time. */
     MAPPINGS = 16,
-    WAIT_MSEC = 2,
+    WAIT_MSEC_FIRST = 2,
+    WAIT_MSEC_LAST = 16,       /* a writer that has waited for long has a slow packer */
     STORE_TRIAL_USEC = 250000, /* of waiting, before the disk is compared with the store */
     DISK_ADVANTAGE = 2,        /* it has to write the bytes and read them again */
     FREE_PERCENT = 20,         /* of the file system stay free: kubelet evicts pods below 15 */
@@ -215,7 +216,7 @@ static int await_block(const struct shard_stream *stream, unsigned number, int f
     struct streamed_shard *shard = &stream->state->shards[number];
     uint32_t block = IN_FILE;
 
-    for (int msec = 0;; msec = WAIT_MSEC) {
+    for (int msec = 0;; msec = MIN(MAX(msec + 1, WAIT_MSEC_FIRST), WAIT_MSEC_LAST)) {
         if (poll(&(struct pollfd){.fd = stream->packer, .events = POLLIN}, 1, msec) > 0)
             return error_set(error, "helper-died", ECHILD, "The packer has ended");
         if (choose_block(stream, shard, fd, &block))

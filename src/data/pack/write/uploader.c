@@ -583,7 +583,8 @@ int uploader_put_layer(struct uploader *uploader, const char *layer, const void 
 
 struct uploader_load uploader_load(const struct uploader *uploader)
 {
-    return (struct uploader_load){.unnamed = uploader->unnamed,
+    return (struct uploader_load){.working = thread_pool_load(uploader->encoders),
+                                  .unnamed = uploader->unnamed,
                                   .requests = uploader->requests,
                                   .confirming = uploader->confirming};
 }

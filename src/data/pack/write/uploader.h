@@ -35,6 +35,7 @@ int uploader_put_layer(struct uploader *uploader, const char *layer, const void 
                        size_t length, struct object *ret_object, struct error *error);
 
 struct uploader_load {
+    unsigned working; /* jobs of its encoders */
     unsigned unnamed; /* packs that it has taken from the plan */
     unsigned requests;
     unsigned confirming; /* of the requests */
