@@ -56,8 +56,10 @@ static int scan_once(int pagemap, struct pagemap_scan *scan)
     return n < 0 ? -errno : n;
 }
 
-static int scan_runs(int pagemap, uint64_t start, uint64_t end, struct page_runs *runs)
+static int scan_runs(int pagemap, uint64_t start, uint64_t end, unsigned flags,
+                     struct page_runs *runs)
 {
+    const uint64_t skipped = PAGEMAP_ZERO | (flags & PAGEMAP_READ_ANONYMOUS ? 0 : PAGEMAP_FILE);
     struct pagemap_region regions[REGIONS];
     /* Pages that are in memory or swapped out, but neither of a file nor the zero page. Guard pages
      * count as swapped out; they are reported as such and skipped below. */
@@ -68,8 +70,8 @@ static int scan_runs(int pagemap, uint64_t start, uint64_t end, struct page_runs
         .regions = (uint64_t)(uintptr_t)regions,
         .region_count = REGIONS,
         .page_maximum = SCAN_PAGES,
-        .inverted = PAGEMAP_FILE | PAGEMAP_ZERO,
-        .all_of = PAGEMAP_FILE | PAGEMAP_ZERO,
+        .inverted = skipped,
+        .all_of = skipped,
         .any_of = PAGEMAP_PRESENT | PAGEMAP_SWAPPED,
         .returned = PAGEMAP_GUARD,
     };
@@ -131,21 +133,23 @@ static int read_runs(int pagemap, uint64_t start, uint64_t end, bool exclusive,
 
 /* Only the entries show whether a page is shared, but reading them takes long for terabytes of
  * reserved address space. So a scan finds the pages first, and only their entries are read. */
-static int scan_exclusive(int pagemap, uint64_t start, uint64_t end, struct page_runs *runs)
+static int scan_exclusive(int pagemap, uint64_t start, uint64_t end, unsigned flags,
+                          struct page_runs *runs)
 {
     CLEANUP(page_runs_done) struct page_runs contents = PAGE_RUNS_INIT;
-    int r = scan_runs(pagemap, start, end, &contents);
+    int r = scan_runs(pagemap, start, end, flags, &contents);
 
     for (size_t i = 0; r == 0 && i < contents.count; i++)
         r = read_runs(pagemap, contents.runs[i].start, contents.runs[i].end, true, runs);
     return r;
 }
 
-int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, bool exclusive,
+int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, unsigned flags,
                       struct page_runs *runs, struct error *error)
 {
-    int r = exclusive ? scan_exclusive(pagemap, start, end, runs)
-                      : scan_runs(pagemap, start, end, runs);
+    const bool exclusive = flags & PAGEMAP_READ_EXCLUSIVE;
+    int r = exclusive ? scan_exclusive(pagemap, start, end, flags, runs)
+                      : scan_runs(pagemap, start, end, flags, runs);
 
     if (r == -ENOTTY) /* Linux before 6.7 */
         r = read_runs(pagemap, start, end, exclusive, runs);
@@ -217,7 +221,7 @@ int pagemap_read_common(int pagemap, int other, uint64_t start, uint64_t end,
     CLEANUP(page_runs_done) struct page_runs contents = PAGE_RUNS_INIT;
     const int pagemaps[2] = {pagemap, other};
     static _Thread_local uint64_t zero; /* it never changes */
-    int r = pagemap_read_runs(pagemap, start, end, false, &contents, error);
+    int r = pagemap_read_runs(pagemap, start, end, 0, &contents, error);
 
     if (r < 0)
         return r;

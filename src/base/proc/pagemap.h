@@ -20,13 +20,21 @@ struct page_runs {
 
 #define PAGE_RUNS_INIT ((struct page_runs){0})
 
+enum pagemap_flags {
+    /* Also skips pages that are swapped out, or still shared with another process since a fork(2).
+     */
+    PAGEMAP_READ_EXCLUSIVE = 1,
+    /* The range is of an anonymous mapping. The kernel then needn't look at each page to see
+     * whether it is of a file, which is most of its work. */
+    PAGEMAP_READ_ANONYMOUS = 2,
+};
+
 /*
  * Appends the runs of private pages between `start` and `end` that are in memory or swapped out.
- * Skips pages of files, guard pages and, since Linux 6.7, the kernel's zero page. With `exclusive`
- * it also skips pages that are swapped out or still shared with another process since a fork(2).
+ * Skips pages of files, guard pages and, since Linux 6.7, the kernel's zero page.
  * `pagemap` is a descriptor from pagemap_open(). "process-unreadable", "process-gone".
  */
-int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, bool exclusive,
+int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, unsigned flags,
                       struct page_runs *runs, struct error *error);
 
 /*

@@ -143,11 +143,12 @@ static int list_allocated_pages(pid_t pid, struct page_runs *pages, struct error
         r = pagemap_open(pid, &pagemap, error);
     for (size_t i = 0; r == 0 && i < table.count; i++) {
         const struct mapping *mapping = &table.mappings[i];
+        const bool anonymous = mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP;
 
-        if ((mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP ||
-             mapping->kind == MAPPING_FILE || mapping->kind == MAPPING_DELETED_FILE) &&
+        if ((anonymous || mapping->kind == MAPPING_FILE || mapping->kind == MAPPING_DELETED_FILE) &&
             !mapping->shared && mapping->writable && !mapping->executable)
-            r = pagemap_read_runs(pagemap, mapping->start, mapping->end, false, pages, error);
+            r = pagemap_read_runs(pagemap, mapping->start, mapping->end,
+                                  anonymous ? PAGEMAP_READ_ANONYMOUS : 0, pages, error);
     }
     return r;
 }

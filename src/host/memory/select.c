@@ -76,8 +76,9 @@ static int select_pages(const struct memory_process *process, int pagemap,
                         struct error *error)
 {
     CLEANUP(page_runs_done) struct page_runs runs = PAGE_RUNS_INIT;
-    int r = pagemap_read_runs(pagemap, candidate->start, candidate->end, candidate->shared, &runs,
-                              error);
+    const unsigned flags =
+        PAGEMAP_READ_ANONYMOUS | (candidate->shared ? PAGEMAP_READ_EXCLUSIVE : 0);
+    int r = pagemap_read_runs(pagemap, candidate->start, candidate->end, flags, &runs, error);
 
     return r < 0 ? r : select_page_runs(process, 0, &runs, selection, error);
 }

@@ -300,7 +300,7 @@ static int examine_code(struct probed_process *process, int pagemap, const struc
                         struct error *error)
 {
     CLEANUP(page_runs_done) struct page_runs copies = PAGE_RUNS_INIT;
-    int r = pagemap_read_runs(pagemap, mapping->start, mapping->end, false, &copies, error);
+    int r = pagemap_read_runs(pagemap, mapping->start, mapping->end, 0, &copies, error);
     CLEANUP(close_fd)
     int file = copies.count > 0 ? open_mapped_file(process->directory, mapping) : -1;
     struct code_page page = {.mapping = mapping, .file = file};

@@ -50,14 +50,14 @@ static void write_pages(char *memory, size_t first, size_t end)
  * expect. */
 enum { LOOKS = 1000 };
 
-static bool has_runs(const char *memory, size_t size, bool exclusive, size_t count,
+static bool has_runs(const char *memory, size_t size, unsigned flags, size_t count,
                      const size_t (*pages)[2])
 {
     CLEANUP(close_fd) int pagemap = open("/proc/self/pagemap", O_RDONLY | O_CLOEXEC);
     CLEANUP(page_runs_done) struct page_runs runs = PAGE_RUNS_INIT;
     uint64_t start = (uintptr_t)memory;
 
-    assert_int_equal(pagemap_read_runs(pagemap, start, start + size, exclusive, &runs, NULL), 0);
+    assert_int_equal(pagemap_read_runs(pagemap, start, start + size, flags, &runs, NULL), 0);
     for (size_t i = 0; runs.count == count && i < count; i++) {
         if ((runs.runs[i].start - start) / PAGE != pages[i][0] ||
             (runs.runs[i].end - start) / PAGE != pages[i][1])
@@ -69,9 +69,13 @@ static bool has_runs(const char *memory, size_t size, bool exclusive, size_t cou
 static void expect_runs(const char *memory, size_t size, bool exclusive, size_t count,
                         const size_t (*pages)[2])
 {
+    const unsigned flags = exclusive ? PAGEMAP_READ_EXCLUSIVE : 0;
     int looks = 1;
 
-    for (; !has_runs(memory, size, exclusive, count, pages) && looks < LOOKS; looks++)
+    for (; !(has_runs(memory, size, flags, count, pages) &&
+             has_runs(memory, size, flags | PAGEMAP_READ_ANONYMOUS, count, pages)) &&
+           looks < LOOKS;
+         looks++)
         (void)usleep(1000);
     assert_true(looks < LOOKS);
 }
