@@ -73,6 +73,13 @@ bool transfer_has_one_origin(const struct transfer *transfer)
     return transfer->one_origin;
 }
 
+/* So few that each load with several reads saturates it. */
+unsigned transfer_width(const struct transfer *transfer)
+{
+    (void)transfer;
+    return 1;
+}
+
 int transfer_channel_new(struct transfer *transfer, struct transfer_channel **ret_channel,
                          struct error *error)
 {
