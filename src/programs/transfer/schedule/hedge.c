@@ -11,6 +11,7 @@ enum {
     HEDGES_MAXIMUM = 4,
     LEAD_BYTES = 256 << 10, /* an attempt that is so far behind has lost */
     CROWD_LEAST = 8,
+    LAST_UPLOADS = 2,
     TICK_LATE_USEC = 5 * SCHEDULER_TICK_MSEC * 1000,
     SILENT_USEC = 2000000,
 };
@@ -71,6 +72,19 @@ static bool may_hedge(const struct scheduler *scheduler, const struct job *job, 
            scheduler->running < scheduler->network->settings.connections;
 }
 
+/* Packs are sent in bursts, and a busy server then answers all of them late. It may be different
+ * with the last few, which nothing can overtake. */
+static bool upload_waits_in_line(const struct scheduler *scheduler, const struct run *run)
+{
+    unsigned uploads = 0;
+
+    if (run->attempt.wire->watch.kind != WAIT_STORED || run->begun_usec < scheduler->overtaken_usec)
+        return false;
+    for (const struct job *job = scheduler->begun; job; job = job->next)
+        uploads += !job->finished && job->command->verb == TRANSFER_OBJECT_PUT;
+    return uploads > LAST_UPLOADS;
+}
+
 /* If only the answer to an upload is late, the object may be there already, and asking is cheap.
  * Sending it again can win only against a wait that is long beside the sending. */
 static void hedge_job(struct scheduler *scheduler, struct job *job, uint64_t now_usec)
@@ -80,7 +94,8 @@ static void hedge_job(struct scheduler *scheduler, struct job *job, uint64_t now
     bool probe = last->probe || (watch->kind == WAIT_STORED && !job->probed);
 
     if (last->attempt.verb == TRANSFER_OBJECT_PUT && !probe &&
-        watch_waited_usec(watch, now_usec) < usec_since(last->begun_usec, now_usec) / 3)
+        (watch_waited_usec(watch, now_usec) < usec_since(last->begun_usec, now_usec) / 3 ||
+         upload_waits_in_line(scheduler, last)))
         return;
     if (run_start(scheduler, job, probe) < 0)
         return;

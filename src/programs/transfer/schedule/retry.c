@@ -223,6 +223,8 @@ void retry_judge(struct run *run, int result, struct error *error)
     if (last->status > 0 && run->attempt.verb != TRANSFER_OBJECT_PUT)
         width_count_delay(&scheduler->width, last->delay_usec,
                           run->attempt.verb == TRANSFER_OBJECT_GET);
+    if (result == 0 && run->attempt.verb == TRANSFER_OBJECT_PUT)
+        scheduler->overtaken_usec = most_of(scheduler->overtaken_usec, run->begun_usec);
     if (!job->decided) {
         job->result = result;
         job->failures += result < 0;

@@ -67,6 +67,7 @@ struct scheduler {
     enum store_health health;
     uint64_t progress_usec;  /* of any job */
     uint64_t stalled_usec;   /* when no job had advanced for seconds, the last time (hedge.c) */
+    uint64_t overtaken_usec; /* an upload that began then has been stored */
     uint64_t announced_usec; /* the end of the last pause that was logged */
 };
 

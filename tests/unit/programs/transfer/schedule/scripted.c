@@ -143,7 +143,7 @@ static int misbehave(struct attempt *attempt, const char *name, struct error *er
         return wait_for_end(attempt, name, WAIT_ANSWER, false, error);
     if (text_starts_with(name, "unanswered") && attempt->verb == TRANSFER_OBJECT_PUT)
         return first ? wait_for_end(attempt, name, WAIT_STORED, false, error) : 0;
-    if (text_equal(name, "unanswered-lost"))
+    if (text_starts_with(name, "unanswered-lost"))
         return error_set(error, "store-not-found", ENOENT, "Not there");
     if (text_starts_with(name, "hang"))
         return wait_for_end(attempt, name, WAIT_NONE, false, error);

@@ -302,6 +302,24 @@ static void test_an_unanswered_upload_is_sent_again_only_if_it_is_missing(void *
     await_events("cancelled unanswered", 2);
 }
 
+static void test_uploads_that_are_all_late_wait_until_one_overtakes_them(void **state)
+{
+    struct transfer_request late[] = {
+        {.verb = TRANSFER_OBJECT_PUT, .object.digest = {"unanswered-lost-1"}},
+        {.verb = TRANSFER_OBJECT_PUT, .object.digest = {"unanswered-lost-2"}},
+        {.verb = TRANSFER_OBJECT_PUT, .object.digest = {"unanswered-lost-3"}}};
+    struct transfer_request next = {.verb = TRANSFER_OBJECT_PUT, .object.digest = {"next"}};
+
+    (void)state;
+    start("test", 0, NULL);
+    for (size_t i = 0; i < 3; i++)
+        transfer_submit(channel, &late[i]);
+    await_events("begin unanswered-lost", 6); /* with the questions whether they have arrived */
+    assert_null(transfer_complete(channel, 1500));
+    transfer_submit(channel, &next);
+    expect_all(channel, 4, NULL);
+}
+
 static void test_a_delete_waits_for_a_cancelled_put(void **state)
 {
     CLEANUP(close_fd) int fd = memfd_create("test", MFD_CLOEXEC);
@@ -562,6 +580,7 @@ int main(int argc, char **argv)
         TEST(test_a_range_is_resumed),
         TEST(test_stragglers_get_a_second_attempt),
         TEST(test_an_unanswered_upload_is_sent_again_only_if_it_is_missing),
+        TEST(test_uploads_that_are_all_late_wait_until_one_overtakes_them),
         TEST(test_a_delete_waits_for_a_cancelled_put),
         TEST(test_jobs_begin_in_order),
         TEST(test_single_requests_pass_the_queue),
