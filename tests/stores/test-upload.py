@@ -75,7 +75,7 @@ def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, 
     # In a session of its own, that value would count against the whole machine.
     equal(os.getsid(packer), os.getsid(command.pid), "the session")
     equal(read(f"/proc/{packer}/oom_score_adj"), "1000\n")
-    # Standard streams, its owner, the transfer and a channel; all files are those of the snapshot.
+    # Standard streams, its owner, the transfer and a channel; all files are the snapshot's, or packs made of them.
     events = 0
     for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():
         try:
@@ -85,7 +85,8 @@ def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, 
         if target == "anon_inode:[eventfd]":
             events += 1
             continue
-        expect(int(fd.name) <= 2 or target.startswith("socket:") or "/.scratch/" in target, f"no {target} inherited")
+        expect(int(fd.name) <= 2 or target.startswith(("socket:", "/memfd:stasis-pack ")) or "/.scratch/" in target,
+               f"no {target} inherited")
     expect(events == 1, f"only the eventfd of its thread pools, not {events}")
     command.send_signal(signal.SIGCONT)
     machine.answer_of(command)
