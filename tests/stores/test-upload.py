@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A checkpoint sends its packs while it runs: when that begins, what it may cost the source, and how it ends."""
+import contextlib
 import json
 import os
 import pathlib
@@ -26,8 +27,8 @@ def packs_sent(link):
 
 
 def keep_packs_back(link):
-    """The packer never learns whether the store has them."""
-    link.inject("slow-down", kind="presence")
+    """The packer never learns whether the store has them. Throttling would hold its other requests back, too."""
+    link.inject("server-error", kind="presence")
 
 
 def stop_at(machine, store, point, *options):
@@ -43,6 +44,17 @@ def stop_at(machine, store, point, *options):
 
 def worker_policies(packer):
     return {os.sched_getscheduler(int(task)) for task in os.listdir(f"/proc/{packer}/task") if int(task) != packer}
+
+
+def other_descriptors(packer):
+    """What it has open beside the standard streams, its channels, the snapshot's files and the packs made of them."""
+    targets = []
+    for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if int(fd.name) > 2:
+                targets.append(os.readlink(fd))
+    return [target for target in targets
+            if not target.startswith(("socket:", "/memfd:stasis-pack ")) and "/.scratch/" not in target]
 
 
 def test_packs_leave_before_the_source_is_saved(machine, server, link):
@@ -75,19 +87,8 @@ def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, 
     # In a session of its own, that value would count against the whole machine.
     equal(os.getsid(packer), os.getsid(command.pid), "the session")
     equal(read(f"/proc/{packer}/oom_score_adj"), "1000\n")
-    # Standard streams, its owner, the transfer and a channel; all files are the snapshot's, or packs made of them.
-    events = 0
-    for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():
-        try:
-            target = os.readlink(fd)
-        except FileNotFoundError:
-            continue
-        if target == "anon_inode:[eventfd]":
-            events += 1
-            continue
-        expect(int(fd.name) <= 2 or target.startswith(("socket:", "/memfd:stasis-pack ")) or "/.scratch/" in target,
-               f"no {target} inherited")
-    expect(events == 1, f"only the eventfd of its thread pools, not {events}")
+    # It opens files for a moment to learn how much memory is free, but what it had inherited would stay.
+    wait_until(lambda: other_descriptors(packer) == ["anon_inode:[eventfd]"], "only the eventfd of its thread pools")
     command.send_signal(signal.SIGCONT)
     machine.answer_of(command)
     workload.expect(2)
