@@ -209,6 +209,24 @@ def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
     equal((start.text(), machine.must("list")["snapshots"]), ("", []))
 
 
+@pytest.mark.parametrize("change, line", [("true", ", and saved "), ("mv other log", "/log after it had read it"),
+                                          ("echo b > log", "/log after it had read it")],
+                         ids=["untouched", "replaced", "rewritten"])
+def test_a_start_may_set_the_owner_of_a_file_that_it_has_opened(machine, home, change, line):
+    """As SQLite does, if it runs as root. The recorder looks at the file only afterwards."""
+    shell(home, "mkfifo go opened changed done; echo a > log; echo b > other; touch -d yesterday log other")
+    steps = ("read('go'); log = os.open('log', os.O_RDWR); read('opened'); read('changed'); import time; "
+             "time.sleep(0.3); os.fchown(log, 0, 0); os.close(log); os.fchown(os.pipe()[0], 0, 0); read('done')")
+    start = Start(machine, *server(machine, steps, "''"), cwd=home)
+    with open(home / "go", "w", encoding="ascii"):
+        recorder = int(find_recorder(machine).name)
+        os.kill(recorder, signal.SIGSTOP)
+    # The pauses give the three steps different times, which come from a coarse clock.
+    shell(home, f": > opened; sleep 0.1; {change}; : > changed; : > done")
+    os.kill(recorder, signal.SIGCONT)
+    contains(start.line(), line)
+
+
 def test_a_kernel_without_a_trace_saves_nothing(machine, home):
     hidden = "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /sys/kernel/btf; exec "$@"', "sh"
     expect_unsaved(machine, *server(machine, "", "''"), before=hidden, cwd=home,
@@ -231,8 +249,11 @@ def test_modules_are_hashed_while_the_start_is_busy(machine, home):
 
 def test_the_trace_ends_with_the_save_and_the_record_goes_on(machine, home):
     def has_trace():
-        descriptors = find_recorder(machine) / "fd"
-        return any("bpf" in os.path.realpath(descriptor) for descriptor in descriptors.iterdir())
+        for descriptor in (find_recorder(machine) / "fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                if "bpf" in os.readlink(descriptor):
+                    return True
+        return False
 
     shell(home, "echo a > early; echo a > late; mkfifo go")
     command, *options = server(machine, "read('early'); read('go')", "read('late')")

@@ -24,6 +24,9 @@ enum { LINKS_MAXIMUM = 40 }; /* as in path_resolution(7) */
 /* The times of files come from a clock that is up to this much behind. */
 #define TICK_NSEC INT64_C(10000000)
 
+/* A call that changes a file may wait for the journal or a processor before it returns. */
+#define CALL_NSEC INT64_C(100000000)
+
 static int64_t read_date_nsec(void)
 {
     struct timespec now;
@@ -307,12 +310,26 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
     forget_own_miss(lookups, lookup);
     lookup->uses |= LOOKUP_READ;
     examine_path_again(lookups, lookup);
-    if (!lookup->mode || has_changed_since_call(lookups, lookup))
+    if (!lookup->mode || has_changed_since_call(lookups, lookup)) {
         lookup->contents = read_file_unknown();
-    else if (text_ends_with(lookup->path, ".py"))
+        lookup->doubted = lookups->now;
+    } else if (text_ends_with(lookup->path, ".py")) {
         lookups->has_new_modules = true;
-    else
+    } else {
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
+    }
+}
+
+/* As root, SQLite sets the owner of its write-ahead log right after it has opened it. If nothing
+ * else is new about the file, its contents are still those that the start has read. */
+void lookups_note_owner(struct lookups *lookups, struct lookup *lookup)
+{
+    if (lookup->doubted && lookup->mode && lookup->modified <= lookup->doubted - TICK_NSEC &&
+        lookup->changed > lookups->now - CALL_NSEC && lookup->changed <= lookups->now) {
+        json_decref(lookup->contents);
+        lookup->contents = lookups_hash_unchanged(lookups, lookup);
+    }
+    lookup->doubted = 0;
 }
 
 void lookups_hash_modules(struct lookups *lookups, uint64_t until_usec)

@@ -39,6 +39,7 @@ struct lookup {
     gid_t group;
     uint64_t bytes;
     int64_t modified, changed, born; /* nanoseconds since 1970; `born` may be 0 */
+    int64_t doubted;                 /* the time of a read after which it may have changed, or 0 */
     char *target;                    /* of a link */
     json_t *names;                   /* of a folder that was listed */
     json_t *stamp;    /* of that folder then, if it shows each change of its names; or NULL */
@@ -80,6 +81,7 @@ void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t r
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags);
 void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use);
 void lookups_note_listing(struct lookups *lookups, struct lookup *lookup);
+void lookups_note_owner(struct lookups *lookups, struct lookup *lookup);
 
 /* Takes the fingerprints of Python modules, which are left out while a call is handled. At that
  * time of clock_now_usec(), it leaves the rest for the next call. */

@@ -168,6 +168,12 @@ static void note_traced_call(struct lookups *lookups, const json_t *task,
             set_task_path(task, event->result, directory);
         return;
     }
+    if (call->action == TRACE_CHANGE_OWNER) {
+        lookup = directory ? lookups_find(lookups, directory) : NULL;
+        if (lookup)
+            lookups_note_owner(lookups, lookup);
+        return;
+    }
     if (!call->path)
         path = ".";
     else if (!path && !read_call_argument(event, call->path))

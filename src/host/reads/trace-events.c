@@ -28,6 +28,7 @@ const struct traced_call traced_calls[] = {
     {SYS_chroot, TRACE_CHANGE_ROOT, TRACE_FOLLOWS, .path = 1},
     {SYS_pivot_root, TRACE_CHANGE_ROOT, TRACE_FOLLOWS, .path = 1},
     {SYS_getdents64, TRACE_LIST, TRACE_FOLLOWS, .directory = 1},
+    {SYS_fchown, TRACE_CHANGE_OWNER, TRACE_FOLLOWS, .directory = 1},
     {SYS_dup, TRACE_DUPLICATE, TRACE_FOLLOWS, .directory = 1},
     {SYS_dup3, TRACE_DUPLICATE, TRACE_FOLLOWS, .directory = 1},
     {SYS_fcntl, TRACE_CONTROL, TRACE_FOLLOWS, .directory = 1, .flags = 2},

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a trace (trace.h) reports: the system calls that take a path, and those that decide what a
- * relative path means. */
+/* What a trace (trace.h) reports: the system calls that take a path, those that decide what a
+ * relative path means, and fchown(2). */
 #pragma once
 
 #include <stddef.h>
@@ -14,6 +14,7 @@ enum trace_action {
     TRACE_CHANGE_DIRECTORY,
     TRACE_CHANGE_ROOT,
     TRACE_LIST,
+    TRACE_CHANGE_OWNER, /* of an open file, which gives it a new time */
     TRACE_DUPLICATE,
     TRACE_CONTROL, /* fcntl(2), which can duplicate, too */
 };
