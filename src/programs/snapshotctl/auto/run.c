@@ -240,7 +240,9 @@ static void record_save(struct auto_start *start, struct attempt *attempt)
         (void)report_ending(start, &outcome->not_saved);
     else if (program_has_ended(&outcome->not_saved))
         (void)error_set(&outcome->not_saved, "workload-ended", 0, "The program has ended");
-    else if (error_is(&outcome->not_saved, "interrupted") && start->gate.has_leaked)
+    /* The signal kills a child that has no handler yet. */
+    else if (start->gate.has_leaked && (error_is(&outcome->not_saved, "interrupted") ||
+                                        error_is(&outcome->not_saved, "operation-lost")))
         (void)error_set(&outcome->not_saved, "source-no-gate", 0,
                         "Another program shares port %u, so this one may have had clients",
                         start->gate.port);
