@@ -13,7 +13,7 @@ pytestmark = pytest.mark.usefixtures("own_network")
 
 # It connects once, to the address in its first argument. /end/N ends it with that status, and SIGTERM with 1.
 SERVER = f"""
-import ast, os, signal, socket, sys
+import ast, os, select, signal, socket, sys
 signal.signal(signal.SIGTERM, lambda *_: os._exit(1))
 listener = socket.create_server(("127.0.0.1", {PORT}))
 address = ast.literal_eval(sys.argv[1])
@@ -22,6 +22,8 @@ service.connect(address)
 inner = socket.create_server(("127.0.0.1", 0))
 own = socket.create_connection(inner.getsockname()), inner.accept(), socket.socketpair()
 while True:
+    while not select.select([listener], [], [], 0.1)[0]:
+        pass  # a handler would not run if its signal came just before a call that blocks
     with listener.accept()[0] as client:
         path = client.recv(4096).split()[1].decode()
         print(path, flush=True)

@@ -13,13 +13,13 @@ import termios
 import pytest
 from auto_start import PORT, await_stopped_attempt, request, running
 
-from harness import contains, equal, program, read, wait_until
+from harness import children, contains, equal, program, read, wait_until
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
 # Runs its argument at the start, and the body of each request after it has answered that.
 SERVER = f"""
-import json, os, signal, socket, subprocess, sys, time
+import json, os, select, signal, socket, subprocess, sys, time
 def report(number, _):
     os.write(1, b"got %d\\n" % number)
 copies = os.dup(1), os.dup(2)
@@ -27,6 +27,8 @@ signal.signal(signal.SIGPIPE, signal.SIG_DFL)
 exec(sys.argv[1])
 server = socket.create_server(("127.0.0.1", {PORT}))
 while True:
+    while not select.select([server], [], [], 0.1)[0]:
+        pass  # a handler would not run if its signal came just before a call that blocks
     with server.accept()[0] as client, client.makefile("rb") as lines:
         head = dict(line.lower().partition(b":")[::2] for line in iter(lines.readline, b"\\r\\n"))
         code = json.loads(lines.read(int(head.get(b"content-length", 0))) or '""')
@@ -85,6 +87,12 @@ def serve_in_way(machine, way, command, **more):
     await_log(machine, "snapshotctl: " if WAYS[way] else "")
     contains(read(machine.folder / "log"), WAYS[way])
     return process
+
+
+def await_end_of_attempt(process):
+    """The kernel would merge the SIGCHLD for it with one that is meant for the server."""
+    wait_until(lambda: all(read(f"/proc/{pid}/comm") != "stasis-auto\n" for pid in children(process.pid)),
+               "the end of the child that saves or restores")
 
 
 def finish(machine, process):
@@ -211,6 +219,7 @@ def test_each_signal_reaches_its_handler(machine):
     command = server(f"for number in {[*map(int, PASSED)]}: signal.signal(number, report)")
     for way in WAYS:
         process = serve_in_way(machine, way, command)
+        await_end_of_attempt(process)
         for number in PASSED:
             process.send_signal(number)
             await_log(machine, f"got {number:d}\n")
