@@ -33,7 +33,9 @@ def agent_processes(cluster, node):
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         variables = machine.read(process / "environ").split("\0")
         if f"NODE_NAME={node}" in variables and f"TEST_CLUSTER={cluster.title}" in variables:
-            found[int(process.name)] = machine.read(process / "stat").rpartition(")")[2].split()[0]
+            fields = machine.read(process / "stat").rpartition(")")[2].split()
+            if fields:  # it may have ended meanwhile
+                found[int(process.name)] = fields[0]
     return found
 
 
