@@ -295,6 +295,33 @@ def test_not_saved(setup, code):
         pod.await_probe("open")
 
 
+def test_worker_of_dynamo(setup):
+    """The label starts a worker of Dynamo cold and as it is, and says what saves it"""
+    with Labelled(setup, ["sh", "-c", "sleep 1000; python3 -m dynamo.vllm"], own=["exec", "true"],
+                  annotations={"nvidia.com/snapshot-reconnects": "true"}) as pod:
+        machine.wait_until(lambda: machine.read(f"/proc/{pod.container.pid}/comm") == "waits-for-agent\n", "the wait")
+        result = pod.order(SOURCE).result()
+        equal((result["code"], result["final"]), ("engine-unsupported", True))
+        contains(result["message"], "DynamoCheckpoint")
+        pod.await_probe("open")
+        equal([one for one in pod.environment() if one.startswith(("NCCL_", "SNAPSHOT_CONTROL_DIR"))], [])
+
+
+def test_job_of_a_worker_with_a_connector(setup):
+    """A checkpoint without hooks refuses a worker of Dynamo for a connector that only its processes show"""
+    pod = Labelled(setup, KV='{"kv_connector":"NixlConnector"}')
+    pod.json["metadata"]["labels"] = {}
+    pod.spec["command"] = ["sh", "/data/start.sh"]
+    (pod.data / "start.sh").write_text('cd /data && python3 -m dynamo.vllm --kv-transfer-config "$KV"')
+    (pod.data / "dynamo").mkdir()
+    (pod.data / "dynamo/vllm.py").write_text("import time; print('loaded', flush=True); time.sleep(1000)")
+    with pod:
+        pod.container.wait_text("loaded")
+        result = pod.order({"kind": "capture", "last": False}).result()
+        equal((result["code"], result["final"]), ("engine-unsupported", True))
+        contains(result["message"], "KV connector")
+
+
 def test_agent_is_late(setup):
     """The failure of a save that comes after the cold start speaks of no restore"""
     with Labelled(setup, RESTORE_AGENT_TIMEOUT="1") as pod:

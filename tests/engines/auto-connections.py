@@ -83,6 +83,23 @@ def test_only_a_connection_to_the_hub_does_no_harm(machine):
             contains(serve(machine, *server(machine, address), before=unset + named), outcome)
 
 
+@pytest.mark.parametrize("in_script", [False, True], ids=["as the command", "in a script"])
+def test_a_worker_of_dynamo_is_not_saved_even_if_it_reconnects(machine, in_script):
+    (machine.folder / "dynamo").mkdir()
+    (machine.folder / "dynamo/vllm.py").write_text(SERVER.replace("print(path,", "print(*os.environ,"))
+    (machine.folder / "start.sh").write_text('exec /usr/bin/python3 -BSm dynamo.vllm "$1"')
+    (machine.folder / "profile.json").write_text('{"reconnects": true}')
+    address = ("127.0.0.1", PORT + 1)
+    command = ["sh", "start.sh"] if in_script else ["/usr/bin/python3", "-BSm", "dynamo.vllm"]
+    with service_at(address):
+        start = Start(machine, [*command, repr(address)], "--ready", PORT, "--profile", machine.folder / "profile.json")
+        contains(start.line(), "started cold ", "save it with a DynamoCheckpoint instead [engine-unsupported]")
+        equal(start.wait_for(lambda: request("/health"), "an answer")[0], 200)
+        start.stop()
+    equal([name in read(start.output).split() for name in ("PATH", "NCCL_IB_DISABLE")], [True, False],
+          "whether it has our variables, and those of the profile")
+
+
 def test_an_engine_reconnects(machine):
     command = ["bash", "-c", f'exec 7<>/dev/tcp/127.0.0.1/{PORT + 1} && exec "$@"', "bash", *vllm()]
     (machine.folder / "profile.json").write_text('{"extends": "vllm", "reconnects": false}')

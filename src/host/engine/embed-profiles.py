@@ -5,12 +5,26 @@ Writes the C file that defines what built-in.h declares, from all files of profi
 import json
 import pathlib
 import sys
+from typing import Any
+
+# What a program takes from the profile of the engine that it `wraps`. It has none of that engine's routes.
+WRAPPED_MEMBERS = ("variables", "oneMachine", "unsupported", "configFlags")
+
+
+def read_profile(path: pathlib.Path) -> dict[str, Any]:
+    """Its own rules add to those of a wrapped engine. Its other members replace, and null removes."""
+    own = json.loads(path.read_text(encoding="utf-8"))
+    engine = read_profile(path.with_name(f"{own.pop('wraps')}.json")) if "wraps" in own else {}
+    profile = {"name": path.stem, **{key: engine[key] for key in WRAPPED_MEMBERS if key in engine}, **own}
+    profile["unsupported"] = engine.get("unsupported", []) + own.get("unsupported", []) or None
+    return {key: value for key, value in profile.items() if value is not None}
+
 
 output, depfile = map(pathlib.Path, sys.argv[1:])
 folder = pathlib.Path(__file__).with_name("profiles")
 # Of several engines in one workload, --engine auto takes the first in this order. So vLLM comes before a llama.cpp.
 paths = sorted(folder.glob("*.json"), reverse=True)
-profiles = [{"name": path.stem, **json.loads(path.read_text(encoding="utf-8"))} for path in paths]
+profiles = [read_profile(path) for path in paths]
 choices = ["auto", *(path.stem for path in paths), "none"]
 # The texts are ASCII, so that their JSON strings are also C strings.
 texts = "".join(f"    {json.dumps(json.dumps(profile, separators=(',', ':')))},\n" for profile in profiles)

@@ -279,6 +279,7 @@ static int unsupported_feature_check(const json_t *value, const char *path, stru
 {
     static const struct member_rule rules[] = {
         {.name = "flags", .check = string_check, .is_list = true, .required = true},
+        {.name = "variables", .check = string_check, .is_list = true},
         {.name = "only", .check = string_check, .is_list = true},
         {.name = "except", .check = string_check, .is_list = true},
         {.name = "above", .check = limit_check},
@@ -312,6 +313,7 @@ int profile_check(const json_t *profile, struct error *error)
         {.name = "onlyAsCommand", .check = boolean_check},
         {.name = "keepsState", .check = boolean_check},
         {.name = "remembersGpus", .check = boolean_check},
+        {.name = "needsJob", .check = string_check},
         {.name = "variables", .check = variables_check},
         {.name = "oneMachine", .check = one_machine_check},
         {.name = "unsupported", .check = unsupported_feature_check, .is_list = true},

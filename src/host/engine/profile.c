@@ -54,6 +54,11 @@ bool profile_remembers_gpus(const json_t *profile)
     return json_is_true(json_object_get(profile, "remembersGpus"));
 }
 
+bool profile_needs_job(const json_t *profile)
+{
+    return json_object_get(profile, "needsJob") != NULL;
+}
+
 static bool names_a_profile(const char *name)
 {
     return name && !text_equal(name, ENGINE_AUTO) && !text_equal(name, ENGINE_NONE);
@@ -100,12 +105,18 @@ static int base_profile_find(const struct engine_choice *choice, const json_t *c
 {
     const char *extended = json_string_value(json_object_get(choice->profile, "extends"));
     const char *name = names_a_profile(choice->name) ? choice->name : extended;
+    const bool wants_worker = choice->finds_workers && !choice->name && !extended;
+    json_auto_t *found = NULL;
+    int r;
 
     if (extended && !text_equal(name, extended))
         return error_set(error, "profile-invalid", EINVAL,
                          "the profile extends %s, but the engine is %s", extended, name);
-    return built_in_find(name, text_equal(choice->name, ENGINE_AUTO) ? commands : NULL, ret_profile,
-                         error);
+    r = built_in_find(name, wants_worker || text_equal(choice->name, ENGINE_AUTO) ? commands : NULL,
+                      &found, error);
+    if (r == 0)
+        *ret_profile = wants_worker && !profile_needs_job(found) ? NULL : STEAL_PTR(found);
+    return r;
 }
 
 /* A member that is null removes that of the base. */

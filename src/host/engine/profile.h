@@ -22,6 +22,7 @@ struct engine_choice {
     const char *name;      /* of a profile, ENGINE_AUTO or ENGINE_NONE; NULL: none */
     const json_t *profile; /* the user's own, whose members replace those of the named one, or of
                               the one that it `extends`; or NULL */
+    bool finds_workers;    /* without a name, ENGINE_AUTO applies to profiles with `needsJob` */
 };
 
 /* The names that a choice accepts. Ends with NULL. */
@@ -48,6 +49,10 @@ bool profile_is_of_stateless_engine(const json_t *profile);
 
 /* Whether a copy would look for the very GPUs that its source has found. It may be NULL. */
 bool profile_remembers_gpus(const json_t *profile);
+
+/* Whether it is that of a worker that supports checkpoints itself, by the sentinels of
+ * docs/reference/workload-contract.md, and has no routes for hooks. It may be NULL. */
+bool profile_needs_job(const json_t *profile);
 
 /* The variables with which the engine has to be started: an object of strings, or NULL. Borrowed.
  */

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/basic/cleanup.h"
 #include "base/basic/json-member.h"
 #include "host/engine/command-line.h"
 #include "host/engine/profile.h"
@@ -26,6 +27,14 @@ static bool exceeds_limit(const json_t *rule, const struct hook_target *target,
            number > limit;
 }
 
+static bool rule_covers_variables(const json_t *rule, const struct hook_target *target)
+{
+    CLEANUP(free_ptr)
+    char *value = hook_target_setting(target, NULL, json_object_get(rule, "variables"));
+
+    return value && rule_covers_text(rule, value);
+}
+
 static bool rule_covers_arguments(const json_t *rule, const struct hook_target *target,
                                   const json_t *arguments)
 {
@@ -36,8 +45,10 @@ static bool rule_covers_arguments(const json_t *rule, const struct hook_target *
         return false;
     if (json_object_get(rule, "above"))
         return exceeds_limit(rule, target, arguments);
+    if (!arguments_have_any(arguments, flags))
+        return rule_covers_variables(rule, target);
     if (!json_object_get(rule, "only") && !json_object_get(rule, "except"))
-        return arguments_have_any(arguments, flags);
+        return true;
     arguments_append_values(values, arguments, flags);
     for (size_t i = 0; i < json_array_size(values); i++)
         if (rule_covers_text(rule, json_string_value(json_array_get(values, i))))
@@ -78,6 +89,14 @@ int profile_check_arguments(const json_t *profile, const struct hook_target *tar
                              json_member_text(rule, "reason"));
     }
     return profile ? check_client_certificate(profile, target, error) : 0;
+}
+
+/* A profile of the user with `pause` can pass the sentinels itself. */
+int profile_check_gated(const json_t *profile, struct error *error)
+{
+    if (!profile_needs_job(profile) || json_array_size(json_object_get(profile, "pause")) > 0)
+        return 0;
+    return error_set(error, "engine-unsupported", 0, "%s", json_member_text(profile, "needsJob"));
 }
 
 int profile_check_refusal(const json_t *profile, const char *message, struct error *error)

@@ -9,6 +9,7 @@
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "base/yaml/yaml-tree.h"
+#include "host/engine/unsupported.h"
 #include "kube/client/object.h"
 #include "kube/pods/template.h"
 
@@ -43,7 +44,8 @@ static int parse_profile(const char *text, json_t **ret_profile, struct error *e
 int pod_engine_read(const json_t *pod, struct pod_engine *ret_engine, struct error *error)
 {
     const char *text = annotation_or_null(pod, ANNOTATION_PROFILE);
-    struct engine_choice choice = {.name = annotation_or_null(pod, ANNOTATION_ENGINE)};
+    struct engine_choice choice = {.name = annotation_or_null(pod, ANNOTATION_ENGINE),
+                                   .finds_workers = true};
     json_auto_t *profile = NULL;
     int r = text ? parse_profile(text, &profile, error) : 0;
 
@@ -66,18 +68,29 @@ void pod_engine_done(struct pod_engine *engine)
     *engine = (struct pod_engine){0};
 }
 
-int pod_engine_variables(const json_t *pod, const json_t *container, json_t **ret_variables,
-                         struct error *error)
+int pod_engine_profile(const json_t *pod, const json_t *container, json_t **ret_profile,
+                       struct error *error)
 {
     CLEANUP(pod_engine_done) struct pod_engine engine = {0};
-    json_auto_t *commands = json_build("[o]", template_command(container)), *profile = NULL;
+    json_auto_t *commands = json_build("[o]", template_command(container));
     int r = pod_engine_read(pod, &engine, error);
 
-    if (r == 0)
-        r = profile_find(&engine.choice, commands, &profile, error);
-    if (r < 0)
-        return r;
-    *ret_variables =
-        profile_variables(profile) ? json_deep_copy(profile_variables(profile)) : json_object();
-    return 0;
+    return r < 0 ? r : profile_find(&engine.choice, commands, ret_profile, error);
+}
+
+int pod_engine_check_worker(const json_t *pod, const json_t *container, const json_t *profile,
+                            struct error *error)
+{
+    json_auto_t *command = template_command(container);
+
+    if (!profile_needs_job(profile) || kube_annotation(pod, ANNOTATION_GROUP_SIZE))
+        return 0;
+    /* The kubelet or a shell will replace a variable, so only the agent can judge this command. */
+    for (size_t i = 0; i < json_array_size(command); i++) {
+        const char *argument = json_string_value(json_array_get(command, i));
+
+        if (!argument || strchr(argument, '$'))
+            return 0;
+    }
+    return profile_check_arguments(profile, &(struct hook_target){.arguments = command}, error);
 }

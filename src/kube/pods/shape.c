@@ -182,19 +182,16 @@ static int name_snapshot(json_t *metadata, const char *role, const struct pod_sh
 }
 
 /* The pod's own values have priority. */
-static int add_profile_variables(const json_t *pod, json_t *container, struct error *error)
+static void add_profile_variables(const json_t *profile, json_t *container)
 {
-    json_auto_t *variables = NULL;
     const char *name;
     json_t *value;
-    int r = pod_engine_variables(pod, container, &variables, error);
 
-    json_object_foreach(variables, name, value)
+    json_object_foreach((json_t *)profile_variables(profile), name, value)
     {
         if (!kube_find(json_object_get(container, "env"), "name", name))
             (void)container_set_variable(container, name, json_string_value(value), NULL);
     }
-    return r;
 }
 
 /* Prepares one container of a pod. */
@@ -240,10 +237,20 @@ static bool needs_gpu_library(const json_t *container)
 static int shape_source_container(json_t *pod, json_t *container, const struct pod_shape *shape,
                                   int readiness, struct error *error)
 {
-    int r = add_profile_variables(pod, container, error);
+    json_auto_t *profile = NULL;
+    int r = pod_engine_profile(pod, container, &profile, error);
 
+    if (r == 0)
+        r = pod_engine_check_worker(pod, container, profile, error);
     if (r < 0)
         return r;
+    add_profile_variables(profile, container);
+    /* Nothing but its sentinel shows when such a worker is ready. */
+    if (readiness == POD_READY_BY_HOOKS && profile_needs_job(profile) &&
+        !json_object_get(profile, "ready"))
+        readiness = POD_READY_BY_FILE;
+    if (readiness == POD_READY_BY_HOOKS)
+        set_string_member(kube_get(pod, "metadata", "annotations"), ANNOTATION_READY_BY, "hooks");
     /* The kubelet must not restart the container because it does not answer while it is frozen. */
     (void)json_object_del(container, "livenessProbe");
     (void)json_object_del(container, "startupProbe");
@@ -326,8 +333,6 @@ int pod_shape_source(json_t *pod, const struct pod_shape *shape, enum pod_readin
         return r;
     /* From here on, nothing can fail. */
     remove_agent_annotations(metadata);
-    if (readiness == POD_READY_BY_HOOKS)
-        set_string_member(json_object_get(metadata, "annotations"), ANNOTATION_READY_BY, "hooks");
     refuse_side_cars(metadata);
     set_seccomp(spec, shape->seccomp_profile);
     (void)pod_add_entry(kube_member(spec, "readinessGates", json_array), "conditionType",
@@ -375,10 +380,14 @@ static int shape_target_container(json_t *pod, json_t *container, const struct p
 {
     const struct start_plan plan = {.start = (enum pod_start)start,
                                     .has_hooks = pod_has_hooks(pod)};
-    int r = add_profile_variables(pod, container, error);
+    json_auto_t *profile = NULL;
+    /* A worker whose pod asks for no hooks starts cold as it would without Stasis. */
+    int r = plan.has_hooks ? pod_engine_profile(pod, container, &profile, error) : 0;
 
-    return r < 0 ? r
-                 : start_with_restore(json_object_get(pod, "spec"), container, shape, plan, error);
+    if (r < 0)
+        return r;
+    add_profile_variables(profile, container);
+    return start_with_restore(json_object_get(pod, "spec"), container, shape, plan, error);
 }
 
 int pod_shape_target(json_t *pod, const struct pod_shape *shape, enum pod_start start,

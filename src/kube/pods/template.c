@@ -279,16 +279,17 @@ static void describe_environment(json_t *record, const json_t *container, const 
 }
 
 /* Shaping adds the variables of a profile. The admission policy can't know them, so its pods lack
- * them. */
+ * them. So does the target of a worker that needs a Job. */
 static void disregard_profile(json_t *record, const json_t *pod, const json_t *container)
 {
-    json_auto_t *variables = NULL;
+    json_auto_t *profile = NULL;
     const char *name;
     json_t *value;
 
-    if (!pod_has_hooks(pod) || pod_engine_variables(pod, container, &variables, NULL) < 0)
+    if (pod_engine_profile(pod, container, &profile, NULL) < 0 ||
+        !(pod_has_hooks(pod) || profile_needs_job(profile)))
         return;
-    json_object_foreach(variables, name, value)
+    json_object_foreach((json_t *)profile_variables(profile), name, value)
     {
         if (json_equal(kube_get(kube_find(kube_get(container, "env"), "name", name), "value"),
                        value))

@@ -166,6 +166,8 @@ int capture_run(const struct capture_request *request, struct capture_result *re
                       "A member of a group can't be saved with an engine or a profile");
     else if (needs_hooks(request))
         r = run_hooks_of_source(request, &series, &failure);
+    else if (!request->group && request->hooks.engine.finds_workers)
+        r = hooks_check_engine(&request->hooks, request->pid, &failure);
     if (r == 0)
         r = run_attempts(request, &series, &result, &failure);
     if (series.hooks && r < 0)

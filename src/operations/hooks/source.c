@@ -73,6 +73,23 @@ int hooks_find_profile(const struct hooks_options *options, pid_t pid,
     return find_profile_and_config(options, pid, NULL, ret_target, ret_profile, error);
 }
 
+static int check_engine_support(const struct hooks_options *options, const json_t *profile,
+                                const struct hook_target *target, struct error *error)
+{
+    int r = options->is_gated ? profile_check_gated(profile, error) : 0;
+
+    return r < 0 ? r : profile_check_arguments(profile, target, error);
+}
+
+int hooks_check_engine(const struct hooks_options *options, pid_t pid, struct error *error)
+{
+    json_auto_t *profile = NULL;
+    struct hook_target target;
+    int r = hooks_find_profile(options, pid, &target, &profile, error);
+
+    return r < 0 ? r : check_engine_support(options, profile, &target, error);
+}
+
 /* Only an engine that runs shows the arguments that a script has given it. */
 static int examine_ready_engine(struct source_hooks *hooks, struct error *error)
 {
@@ -86,7 +103,7 @@ static int examine_ready_engine(struct source_hooks *hooks, struct error *error)
         hooks->sequence.target.config = target.config;
     hooks->ranks = profile_ranks(profile, &target);
     (void)process_tree_read(hooks->pid, &hooks->processes, NULL);
-    return profile_check_arguments(profile, &target, error);
+    return check_engine_support(hooks->options, profile, &target, error);
 }
 
 static int run_hook(struct source_hooks *hooks, const char *member, const char *phase,
@@ -110,7 +127,7 @@ int source_hooks_await_ready(struct source_hooks *hooks, struct error *error)
     if (r == 0 && hooks->profile)
         hooks->recipe = profile_recipe(hooks->profile, &target, options->is_fresh);
     if (r == 0)
-        r = profile_check_arguments(hooks->profile, &target, error);
+        r = check_engine_support(options, hooks->profile, &target, error);
     if (r == 0)
         r = hooks_record_check_secrets(hooks->recipe, error);
     if (r < 0)

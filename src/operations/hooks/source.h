@@ -21,6 +21,9 @@ bool hooks_are_chosen(const struct hooks_options *options);
 int hooks_find_profile(const struct hooks_options *options, pid_t pid,
                        struct hook_target *ret_target, json_t **ret_profile, struct error *error);
 
+/* Applies only the rules of that profile, for a checkpoint without hooks. "engine-unsupported" */
+int hooks_check_engine(const struct hooks_options *options, pid_t pid, struct error *error);
+
 /* Tries the first action of `ready` in a recipe (profile_recipe()) once. True without one. */
 bool source_hooks_try_ready(const struct hooks_options *options, pid_t pid, const json_t *recipe);
 

@@ -18,6 +18,7 @@
 #include "base/proc/ending.h"
 #include "base/proc/security-module.h"
 #include "base/protocol/vocabulary.h"
+#include "host/engine/unsupported.h"
 #include "kube/auto/messages.h"
 #include "kube/client/object.h"
 #include "kube/pods/container-choice.h"
@@ -54,6 +55,8 @@ static int plan_source(struct operation *operation, char **ret_variables, struct
                          "The startup probe of container '%s' would not keep requests away",
                          operation->order->container);
     r = profile_find(&operation->engine.choice, commands, &profile, error);
+    if (r == 0)
+        r = profile_check_gated(profile, error);
     if (r < 0)
         return r;
     if (!profile && text_equal(kind, "none"))

@@ -8,6 +8,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/secret.h"
 #include "base/basic/text.h"
+#include "host/engine/unsupported.h"
 #include "host/gpu/driver/driver.h"
 #include "host/workload/start.h"
 #include "programs/snapshotctl/attach.h"
@@ -247,7 +248,9 @@ int command_run(const struct invocation *invocation, struct error *error)
     r = find_engine_of_command(invocation, &engine, is_automatic ? &obstacle : error);
     if (r < 0 && !is_automatic)
         return r;
-    add_engine_variables(invocation, engine.profile, added);
+    /* A worker that is never saved needs none of the variables. */
+    if (!is_automatic || profile_check_gated(engine.profile, &obstacle) == 0)
+        add_engine_variables(invocation, engine.profile, added);
     environment = environment_of(invocation, added);
     request.environment = environment;
     if (option_text(invocation, "user")) {

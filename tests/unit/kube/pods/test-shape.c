@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -117,6 +118,69 @@ static void test_target(void **state)
     assert_true(json_equal(pod, once));
     json_decref(once);
     json_decref(pod);
+}
+
+/* The pod has its own value for one variable of the profile. `annotation` may be NULL. */
+static json_t *pod_with_script(const char *script, const char *annotation, const char *value)
+{
+    json_t *annotations = annotation ? json_pack("{ss}", annotation, value) : json_object();
+
+    return json_pack("{s{so} s{s[{ss s[ss] s[s] s[{ss ss}]}]}}", "metadata", "annotations",
+                     annotations, "spec", "containers", "name", "main", "command", "/bin/sh", "-c",
+                     "args", script, "env", "name", "NCCL_IB_DISABLE", "value", "0");
+}
+
+static void test_job_of_a_dynamo_worker(void **state)
+{
+    static const struct {
+        const char *script, *engine;
+        enum pod_readiness readiness;
+        bool has_variables;
+    } cases[] = {{"python3 -m dynamo.vllm -tp 2", NULL, POD_READY_BY_FILE, true},
+                 {"python3 -m dynamo.sglang", "auto", POD_READY_BY_HOOKS, true},
+                 {"./start.sh", "dynamo.vllm", POD_READY_BY_HOOKS, true},
+                 {"python3 -m dynamo.vllm", "none", POD_READY_BY_FILE, false},
+                 {"vllm serve m --nnodes 2", NULL, POD_READY_BY_FILE, false}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        json_auto_t *pod = pod_with_script(
+            cases[i].script, cases[i].engine ? ANNOTATION_ENGINE : NULL, cases[i].engine);
+        const json_t *container;
+
+        assert_int_equal(pod_shape_source(pod, &shape, cases[i].readiness, NULL, NULL), 0);
+        container = container_of(pod, 0);
+        assert_int_equal(text_equal(variable(container, "TORCH_SYMM_MEM_DISABLE_MULTICAST"), "1"),
+                         cases[i].has_variables);
+        assert_string_equal(variable(container, "NCCL_IB_DISABLE"), "0");
+        assert_non_null(
+            strstr(word(kube_get(container, "readinessProbe", "exec"), 2), SENTINEL_READY));
+        assert_null(kube_annotation(pod, ANNOTATION_READY_BY));
+    }
+}
+
+static void test_no_job_for_a_worker_with_a_connector(void **state)
+{
+    static const char nixl[] = "python3 -m dynamo.vllm --kv-transfer-config '{NixlConnector}'";
+    static const struct {
+        const char *script, *annotation, *value;
+        bool refused;
+    } cases[] = {{nixl, NULL, NULL, true},
+                 {nixl, ANNOTATION_PROFILE, "port: 80", true},
+                 {nixl, ANNOTATION_PROFILE, "unsupported: null", false},
+                 {nixl, ANNOTATION_ENGINE, "none", false},
+                 {"python3 -m dynamo.vllm --nnodes 2", ANNOTATION_GROUP_SIZE, "2", false},
+                 {"python3 -m dynamo.vllm --kv-transfer-config $KV", NULL, NULL, false}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        json_auto_t *pod = pod_with_script(cases[i].script, cases[i].annotation, cases[i].value);
+        CLEANUP(error_done) struct error error = ERROR_INIT;
+
+        assert_int_equal(pod_shape_source(pod, &shape, POD_READY_BY_FILE, NULL, &error) < 0,
+                         cases[i].refused);
+        assert_int_equal(error_is(&error, "engine-unsupported"), cases[i].refused);
+    }
 }
 
 static void test_own_seccomp_profile(void **state)
@@ -465,6 +529,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_source),
         cmocka_unit_test(test_target),
+        cmocka_unit_test(test_job_of_a_dynamo_worker),
+        cmocka_unit_test(test_no_job_for_a_worker_with_a_connector),
         cmocka_unit_test(test_own_seccomp_profile),
         cmocka_unit_test(test_several_targets),
         cmocka_unit_test(test_manifest_of_earlier_pod),

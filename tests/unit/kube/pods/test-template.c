@@ -417,6 +417,25 @@ static void test_pods_with_hooks(void **state)
     }
 }
 
+/* A target fits the Job, and also a source that has never had the variables of the profile. */
+static void test_only_the_job_of_a_worker_has_its_variables(void **state)
+{
+    const struct pod_shape shape = {.id = "one", .agent_image = "agent"};
+    const struct side side = {.container = "'command':['python3','-m','dynamo.vllm']"};
+    json_auto_t *saved = make_pod(&side), *restored = make_pod(&side);
+    json_auto_t *older = describe_side(&side, true, 0), *source = NULL, *target = NULL;
+
+    (void)state;
+    assert_int_equal(pod_shape_source(saved, &shape, POD_READY_BY_FILE, NULL, NULL), 0);
+    assert_int_equal(pod_shape_target(restored, &shape, POD_START_INJECT, NULL), 0);
+    source = describe_pod(saved, NULL, true, 0);
+    target = describe_pod(restored, NULL, false, 0);
+    assert_non_null(kube_get(source, "variables", "NCCL_IB_DISABLE"));
+    assert_null(kube_get(target, "variables", "NCCL_IB_DISABLE"));
+    expect_differences(source, target, NULL, NULL);
+    expect_differences(older, target, NULL, NULL);
+}
+
 static void test_many_differences(void **state)
 {
     json_auto_t *source = json_build("{s{}}", "variables"), *target = json_object();
@@ -497,6 +516,7 @@ int main(void)
         cmocka_unit_test(test_uncertain_files),
         cmocka_unit_test(test_shaped_pods),
         cmocka_unit_test(test_pods_with_hooks),
+        cmocka_unit_test(test_only_the_job_of_a_worker_has_its_variables),
         cmocka_unit_test(test_many_differences),
         cmocka_unit_test(test_who_only_gets_a_warning),
     };

@@ -165,6 +165,22 @@ static void test_job_is_made_once(void **state)
         kube_annotation(kube_get(job, "spec", "template"), ANNOTATION_CHECKPOINT_NAME), "one");
 }
 
+static void test_worker_with_a_connector_fails_without_a_job(void **state)
+{
+    struct bench *bench = *state;
+    json_t *spec = kube_get(bench->object, "spec", "job", "podTemplateSpec", "spec");
+
+    (void)json_object_set_new(spec, "containers",
+                              json_pack("[{ss s[sss] s[ss]}]", "name", "main", "command", "python3",
+                                        "-m", "dynamo.vllm", "args", "--kv-transfer-config",
+                                        "{\"kv_connector\": \"NixlConnector\"}"));
+    set_status(bench, "Pending", json_object());
+    knows(bench, &kube_jobs, JOB, NULL);
+    expect_plan(bench, "status dynamocheckpoints/one, CheckpointFailed event/");
+    assert_string_equal(planned_status(bench, "phase"), "Failed");
+    assert_non_null(strstr(planned_status(bench, "message"), "KV connector"));
+}
+
 /* The annotation by which an agent rehearses the restore goes to the pod. */
 static void test_rehearsal(void **state)
 {
@@ -499,6 +515,7 @@ int main(void)
         CASE(test_first_looks),
         CASE(test_name_is_a_hash),
         CASE(test_job_is_made_once),
+        CASE(test_worker_with_a_connector_fails_without_a_job),
         CASE(test_name_of_job_is_taken),
         CASE(test_id_is_taken),
         CASE(test_rehearsal),
