@@ -522,24 +522,44 @@ int cuDeviceGetPCIBusId(char *text, int length, int device)
     return result;
 }
 
-/* CUdevice_attribute: what a program asks before it uses virtual memory management. */
+/* CUdevice_attribute: what a program asks before it uses virtual memory management, or plans its
+ * kernels. */
 int cuDeviceGetAttribute(int *value, int attribute, int device)
 {
     static const struct {
         int attribute, value;
     } attributes[] = {
-        {1, 1024}, /* MAX_THREADS_PER_BLOCK */
-        {10, 32},  /* WARP_SIZE */
-        {16, 132}, /* MULTIPROCESSOR_COUNT */
-        {19, 1},   /* CAN_MAP_HOST_MEMORY */
-        {31, 1},   /* CONCURRENT_KERNELS */
-        {41, 1},   /* UNIFIED_ADDRESSING */
-        {75, 9},   /* COMPUTE_CAPABILITY_MAJOR */
-        {76, 0},   /* COMPUTE_CAPABILITY_MINOR */
-        {102, 1},  /* VIRTUAL_MEMORY_MANAGEMENT_SUPPORTED */
-        {103, 1},  /* HANDLE_TYPE_POSIX_FILE_DESCRIPTOR_SUPPORTED */
-        {115, 1},  /* MEMORY_POOLS_SUPPORTED */
-        {132, 1},  /* MULTICAST_SUPPORTED */
+        {1, 1024},       /* MAX_THREADS_PER_BLOCK */
+        {2, 1024},       /* MAX_BLOCK_DIM_X */
+        {3, 1024},       /* MAX_BLOCK_DIM_Y */
+        {4, 64},         /* MAX_BLOCK_DIM_Z */
+        {5, INT32_MAX},  /* MAX_GRID_DIM_X */
+        {6, 65535},      /* MAX_GRID_DIM_Y */
+        {7, 65535},      /* MAX_GRID_DIM_Z */
+        {8, 48 << 10},   /* MAX_SHARED_MEMORY_PER_BLOCK */
+        {10, 32},        /* WARP_SIZE */
+        {12, 65536},     /* MAX_REGISTERS_PER_BLOCK */
+        {13, 1980000},   /* CLOCK_RATE */
+        {16, 132},       /* MULTIPROCESSOR_COUNT */
+        {19, 1},         /* CAN_MAP_HOST_MEMORY */
+        {31, 1},         /* CONCURRENT_KERNELS */
+        {36, 3201000},   /* MEMORY_CLOCK_RATE */
+        {37, 6144},      /* GLOBAL_MEMORY_BUS_WIDTH */
+        {38, 1 << 20},   /* L2_CACHE_SIZE */
+        {39, 2048},      /* MAX_THREADS_PER_MULTIPROCESSOR */
+        {41, 1},         /* UNIFIED_ADDRESSING */
+        {75, 9},         /* COMPUTE_CAPABILITY_MAJOR */
+        {76, 0},         /* COMPUTE_CAPABILITY_MINOR */
+        {81, 228 << 10}, /* MAX_SHARED_MEMORY_PER_MULTIPROCESSOR */
+        {82, 65536},     /* MAX_REGISTERS_PER_MULTIPROCESSOR */
+        {95, 1},         /* COOPERATIVE_LAUNCH */
+        {97, 227 << 10}, /* MAX_SHARED_MEMORY_PER_BLOCK_OPTIN */
+        {102, 1},        /* VIRTUAL_MEMORY_MANAGEMENT_SUPPORTED */
+        {103, 1},        /* HANDLE_TYPE_POSIX_FILE_DESCRIPTOR_SUPPORTED */
+        {106, 32},       /* MAX_BLOCKS_PER_MULTIPROCESSOR */
+        {115, 1},        /* MEMORY_POOLS_SUPPORTED */
+        {120, 1},        /* CLUSTER_LAUNCH */
+        {132, 1},        /* MULTICAST_SUPPORTED */
     };
     int result = device_check(device);
 

@@ -8,6 +8,7 @@
 
 #include "cuda-api.h"
 #include "fake-cuda.h"
+#include "machine-code.h"
 
 struct entry {
     int since; /* CUDA version; of several forms the newest one that the caller can know */
@@ -146,6 +147,19 @@ static const struct entry entries[] = {
     {SINCE(2000, cuModuleGetFunction, cuModuleGetFunction)},
     {BOTH(4000, cuLaunchKernel, cuLaunchKernel, _ptsz)},
     {SINCE(6050, cuOccupancyMaxPotentialBlockSize, cuOccupancyMaxPotentialBlockSize)},
+    {SINCE(2000, cuModuleLoad, cuModuleLoad)},
+    {SINCE(12000, cuLibraryLoadFromFile, cuLibraryLoadFromFile)},
+    {SINCE(12000, cuLibraryLoadData, cuLibraryLoadData)},
+    {SINCE(12000, cuLibraryGetKernel, cuLibraryGetKernel)},
+    {SINCE(12000, cuLibraryUnload, cuLibraryUnload)},
+    {SINCE(12000, cuKernelGetFunction, cuKernelGetFunction)},
+    {SINCE(12000, cuKernelSetAttribute, cuKernelSetAttribute)},
+    {SINCE(11060, cuLaunchKernelEx, cuLaunchKernelEx)},
+    {SINCE(2020, cuFuncGetAttribute, cuFuncGetAttribute)},
+    {SINCE(9000, cuFuncSetAttribute, cuFuncSetAttribute)},
+    {SINCE(11070, cuOccupancyMaxActiveClusters, cuOccupancyMaxActiveClusters)},
+    {SINCE(12000, cuTensorMapEncodeIm2col, cuTensorMapEncodeIm2col)},
+    {SINCE(12000, cuTensorMapEncodeTiled, cuTensorMapEncodeTiled)},
 #if FAKE_CUDA_VERSION >= 12080
     {SINCE(12080, cuCheckpointProcessGetRestoreThreadId, cuCheckpointProcessGetRestoreThreadId)},
     {SINCE(12080, cuCheckpointProcessGetState, cuCheckpointProcessGetState)},

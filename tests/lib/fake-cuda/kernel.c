@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Kernels. A module is PTX text, of which only the names of the entries count: what they do is
- * written here, as tests/cuda/kernels.h describes it.
+ * written here, as tests/cuda/kernels.h describes it. machine-code.c has those of real programs.
  */
 #include <dlfcn.h>
 #include <pthread.h>
@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "machine-code.h"
 #include "process.h"
 
 struct module {
@@ -177,6 +178,10 @@ int cuModuleLoadData(void **ret_module, const void *image)
 
     if (result == STASIS_CU_SUCCESS && (!ret_module || !image))
         result = STASIS_CU_ERROR_INVALID_VALUE;
+    if (result == STASIS_CU_SUCCESS && fake_is_machine_code(image)) {
+        *ret_module = &fake_machine_code_module;
+        return fake_call_end(result);
+    }
     if (result == STASIS_CU_SUCCESS && !strstr(image, ".version"))
         result = CU_INVALID_IMAGE;
     if (result == STASIS_CU_SUCCESS && !has_compiler())
@@ -222,6 +227,8 @@ int cuModuleUnload(void *module)
     int device, result = fake_context_begin(&device);
     struct module **link, *found = NULL;
 
+    if (module == &fake_machine_code_module)
+        return fake_call_end(result);
     if (result == STASIS_CU_SUCCESS)
         fake_streams_wait(device);
     (void)pthread_mutex_lock(&mutex);
@@ -261,6 +268,10 @@ int cuModuleGetFunction(void **function, void *module, const char *name)
         result = STASIS_CU_ERROR_INVALID_VALUE;
     if (result != STASIS_CU_SUCCESS)
         return fake_call_end(result);
+    if (module == &fake_machine_code_module) {
+        *function = &fake_machine_code_kernel;
+        return fake_call_end(result);
+    }
     (void)pthread_mutex_lock(&mutex);
     link = module_link(module);
     result = link ? STASIS_CU_ERROR_NOT_FOUND : STASIS_CU_ERROR_INVALID_HANDLE;
@@ -294,6 +305,8 @@ int cuLaunchKernel(void *function, unsigned grid_x, unsigned grid_y, unsigned gr
     uint64_t arguments[3] = {0}, threads = (uint64_t)grid_x * block_x, count;
 
     (void)shared_memory;
+    if (function == &fake_machine_code_kernel)
+        return fake_call_end(result);
     if (result == STASIS_CU_SUCCESS && !kernel)
         result = STASIS_CU_ERROR_INVALID_HANDLE;
     if (result == STASIS_CU_SUCCESS && strcmp(kernel->name, "stasis_find_data") == 0)

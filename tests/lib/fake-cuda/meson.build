@@ -2,8 +2,8 @@
 # and without sanitizers, so they have none themselves.
 fake_cuda_options = ['b_sanitize=none', 'b_coverage=false', 'b_lundef=false']
 fake_cuda_sources = files('allocation.c', 'checkpointer.c', 'config.c', 'context.c', 'copy.c', 'device.c',
-  'driver.c', 'functions.c', 'kernel.c', 'memory.c', 'multicast.c', 'newer.c', 'per-thread.c', 'pointer.c',
-  'pool.c', 'storage.c', 'stream.c', 'virtual-memory.c')
+  'driver.c', 'functions.c', 'kernel.c', 'machine-code.c', 'memory.c', 'multicast.c', 'newer.c',
+  'per-thread.c', 'pointer.c', 'pool.c', 'storage.c', 'stream.c', 'virtual-memory.c')
 # As with the real one, no preloaded library comes between its own functions.
 fake_cuda_link = '-Wl,-Bsymbolic'
 

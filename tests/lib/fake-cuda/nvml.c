@@ -5,10 +5,13 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
     NVML_ERROR_INVALID_ARGUMENT = 2,
+    NVML_ERROR_NOT_SUPPORTED = 3,
+    NVML_ERROR_NOT_FOUND = 6,
     NVML_ERROR_INSUFFICIENT_SIZE = 7,
     NVML_ERROR_DRIVER_NOT_LOADED = 9,
 };
@@ -179,4 +182,94 @@ stasis_nvml_result nvmlDeviceGetMinorNumber(stasis_nvml_device device, unsigned 
 {
     *minor = (unsigned)((struct fake_gpu *)device)->minor;
     return STASIS_NVML_SUCCESS;
+}
+
+/* --- what only PyTorch and the engines call --- */
+
+int nvmlInit(void);
+int nvmlInitWithFlags(unsigned flags);
+const char *nvmlErrorString(int result);
+int nvmlSystemGetCudaDriverVersion_v2(int *version);
+int nvmlDeviceGetCudaComputeCapability(stasis_nvml_device device, int *major, int *minor);
+int nvmlDeviceGetIndex(stasis_nvml_device device, unsigned *index);
+int nvmlDeviceGetHandleByUUID(const char *uuid, stasis_nvml_device *device);
+int nvmlDeviceGetHandleByPciBusId_v2(const char *id, stasis_nvml_device *device);
+int nvmlDeviceGetGpuFabricInfoV(void);
+int nvmlDeviceGetNvLinkRemoteDeviceType(void);
+int nvmlDeviceGetNvLinkRemotePciInfo_v2(void);
+int nvmlDeviceGetComputeRunningProcesses(void);
+
+int nvmlInit(void)
+{
+    return nvmlInit_v2();
+}
+
+int nvmlInitWithFlags(unsigned flags)
+{
+    (void)flags;
+    return nvmlInit_v2();
+}
+
+const char *nvmlErrorString(int result)
+{
+    return result == NVML_ERROR_NOT_SUPPORTED ? "Not Supported" : "Error of the stand-in";
+}
+
+int nvmlSystemGetCudaDriverVersion_v2(int *version)
+{
+    *version = config.driver_version;
+    return STASIS_NVML_SUCCESS;
+}
+
+int nvmlDeviceGetCudaComputeCapability(stasis_nvml_device device, int *major, int *minor)
+{
+    (void)device;
+    *major = 9;
+    *minor = 0;
+    return STASIS_NVML_SUCCESS;
+}
+
+int nvmlDeviceGetIndex(stasis_nvml_device device, unsigned *index)
+{
+    *index = (unsigned)((struct fake_gpu *)device - config.gpus);
+    return STASIS_NVML_SUCCESS;
+}
+
+int nvmlDeviceGetHandleByUUID(const char *uuid, stasis_nvml_device *device)
+{
+    *device = fake_gpu_named(&config, uuid);
+    return *device ? STASIS_NVML_SUCCESS : NVML_ERROR_NOT_FOUND;
+}
+
+/* As in cuDeviceGetPCIBusId, the bus is the minor number plus one. */
+int nvmlDeviceGetHandleByPciBusId_v2(const char *id, stasis_nvml_device *device)
+{
+    const char *bus = strchr(id, ':');
+
+    for (size_t i = 0; bus && i < config.gpu_count; i++) {
+        if (config.gpus[i].minor + 1 == strtol(bus + 1, NULL, 16))
+            return nvmlDeviceGetHandleByIndex_v2((unsigned)i, device);
+    }
+    return NVML_ERROR_NOT_FOUND;
+}
+
+/* The caller's structure stays as it is: the GPU belongs to no fabric. */
+int nvmlDeviceGetGpuFabricInfoV(void)
+{
+    return STASIS_NVML_SUCCESS;
+}
+
+int nvmlDeviceGetNvLinkRemoteDeviceType(void)
+{
+    return NVML_ERROR_NOT_SUPPORTED;
+}
+
+int nvmlDeviceGetNvLinkRemotePciInfo_v2(void)
+{
+    return NVML_ERROR_NOT_SUPPORTED;
+}
+
+int nvmlDeviceGetComputeRunningProcesses(void)
+{
+    return NVML_ERROR_NOT_SUPPORTED;
 }
