@@ -11,9 +11,8 @@ import servers  # before all that it makes to be found
 import policy
 import product
 import server_images
-import small_llama
 from api import connect_inside, wait_until
-from harness import contains, equal, expect, hub, safetensors, stores
+from harness import contains, equal, expect, hub, safetensors, small_llama, stores
 from labelled import apply, deployed, expect_replaced, expect_states, kubectl, log_of, name_of, scale, settled
 from labelled import report_of, snapshot_of, state_of
 from report import by_name, story

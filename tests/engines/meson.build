@@ -23,6 +23,7 @@ suites += {
   'engines/auto-plain': {'long': true},
   'engines/auto-user': {},
   'engines/auto-waits': {'long': true},
+  'engines/cuda-builds': {'long': true, 'slow': true},
   'engines/differential': {'long': true, 'slow': true},
   'engines/doctor-report': {},
   'engines/guides': {'long': true},

@@ -26,7 +26,7 @@ def random_numbers(generator, count):
 
 
 def write(folder, example):
-    """example: the folder of a Llama, whose tokenizer it gets."""
+    """example: the folder of a Llama, whose tokenizer it gets. Returns the sum of the bytes of all weights."""
     shutil.copytree(example, folder, ignore=shutil.ignore_patterns("*.safetensors"), dirs_exist_ok=True)
     config = {**json.loads((example / "config.json").read_text()), "hidden_size": WIDTH,
               "intermediate_size": INNER_WIDTH, "num_attention_heads": HEADS, "num_key_value_heads": HEADS,
@@ -39,3 +39,4 @@ def write(folder, example):
         header[f"model.{name}.weight"] = {"dtype": "BF16", "shape": shape, "data_offsets": [start, len(data)]}
     text = json.dumps(header).encode()
     (folder / "model.safetensors").write_bytes(len(text).to_bytes(8, "little") + text + data)
+    return sum(data)

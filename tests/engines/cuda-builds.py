@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The flag with the engines' CUDA builds (cuda/), on the stand-ins for NVIDIA's libraries. No kernel runs, so all
+answers are the same, and the engines print what they read back from the device instead."""
+import os
+import pathlib
+import re
+import shutil
+import tempfile
+
+import pytest
+from auto_start import PORT, Start
+
+from harness import check, contains, equal, program, programs, read, run, small_llama, stores
+
+pytestmark = pytest.mark.usefixtures("own_network")
+
+GPU = "gpu GPU-fa6e0000-0000-4000-8000-000000000001 2048 0 Fake H200\n"
+WEIGHTS = r"weights on the device: digest (\w+), sum (\d+)"
+# The build may be below /tmp.
+WITH_TMP = """set -e; case $1 in /tmp/*) mkdir -p "$0${1#/tmp}"; mount --rbind "$1" "$0${1#/tmp}" ;; esac
+              mount --rbind "$0" /tmp; shift; exec "$@" """
+
+
+class Host:
+    """A machine with an engine, a model and a bucket, and with a /tmp and a home folder of its own."""
+
+    def __init__(self, machine, folder, engine, bucket):
+        self.machine, self.folder = machine, folder
+        self.tmp, self.home, self.venv, self.model = (folder / name for name in ("tmp", "home", "venv", "model"))
+        self.replace()
+        for name in "venv", "upper", "work":
+            (folder / name).mkdir()
+        layers = f"lowerdir={stores.runtime(engine)},upperdir={folder}/upper,workdir={folder}/work"
+        run("mount", "-t", "overlay", "-o", layers, "none", self.venv)  # Python adds to an installation
+        self.sum = small_llama.write(self.model, self.venv / "model")
+        (folder / "gpus").write_text(GPU)
+        variables = {name: value for name, value in os.environ.items() if not name.startswith(("TMP", "XDG_", "PYTHON"))}
+        machine.environment = {
+            **variables, **bucket.environment, "STASIS_STORE": bucket.url, "HOME": str(self.home),
+            "PATH": f"{self.venv}/bin:{os.environ['PATH']}", "LD_LIBRARY_PATH": program("tests/lib/fake-cuda"),
+            "FAKE_CUDA_CONFIG": str(folder / "gpus"), "HF_HUB_OFFLINE": "1"}
+        machine.timeout = 1500
+
+    def empty_tmp(self):
+        shutil.rmtree(self.tmp, ignore_errors=True)
+        self.tmp.mkdir()
+        self.tmp.chmod(0o1777)
+
+    def leave_files_in_tmp(self, name):
+        (self.tmp / f"systemd-private-{name}").mkdir()
+        (self.tmp / f"{name}.txt").write_text("of another program")
+
+    def replace(self):
+        """A new machine has the software and the model, and nothing that a start has left."""
+        self.empty_tmp()
+        shutil.rmtree(self.home, ignore_errors=True)
+        self.home.mkdir()
+
+    def serve(self, command, *expected):
+        """Starts with the flag, asks once, and stops. Returns the digest of the weights, and the output."""
+        start = Start(self.machine, command, cwd=self.home, variables={"STASIS_ROOT": str(self.home / "stasis")},
+                      before=["unshare", "--mount", "sh", "-c", WITH_TMP, self.tmp, programs.build.resolve()])
+        print(start.line())
+        contains(start.line(), *expected)
+        before = len(read(start.output))
+        start.text()
+        (digest, total), = re.findall(WEIGHTS, read(start.output)[before:])
+        equal(int(total), self.sum, "the sum of the weights on the device")
+        start.stop()
+        output = read(start.output) + read(start.errors)
+        equal(re.findall("the stand-in lacks .*", output), [])
+        return digest, output
+
+    def memory_paths(self):
+        snapshot, = self.machine.must("list")["snapshots"]
+        return [process["memory_path"] for process in self.machine.must("inspect", snapshot["id"])["cuda"]["processes"]]
+
+
+@pytest.fixture(name="host")
+def host_with_engine(machine, request):
+    with tempfile.TemporaryDirectory(prefix="stasis-host.", dir="/var/lib") as name, stores.Minio() as minio:
+        folder = pathlib.Path(name)
+        folder.chmod(0o755)
+        try:
+            yield Host(machine, folder, request.param, minio)
+        finally:
+            run("umount", "--lazy", folder / "venv", check=False)
+
+
+def with_engine(name):
+    return pytest.mark.parametrize("host", [name], indirect=True, ids=[name])
+
+
+@with_engine("cuda-vllm")
+def test_the_stock_command_is_restored_whatever_tmp_and_the_caches_have(host):
+    command = ["vllm", "serve", host.model, "--enable-sleep-mode", "--port", PORT]
+    weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
+    contains(output, "torch.compile", "Graph capturing finished", "POST /checkpoint/prepare")
+    equal(set(host.memory_paths()), {"direct"})
+
+    host.leave_files_in_tmp("one")
+    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights, with files of others in /tmp")
+
+    host.empty_tmp()
+    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights, with an empty /tmp")
+
+    host.replace()
+    host.leave_files_in_tmp("two")
+    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights on a new machine")
+
+
+@pytest.mark.long
+@with_engine("cuda-vllm")
+def test_a_start_that_compiles_with_nvcc(host):
+    toolkit = host.venv / "lib/python3.12/site-packages/nvidia/cu13"
+    host.machine.environment |= {"CUDA_HOME": str(toolkit), "LIBRARY_PATH": f"{toolkit}/lib:{host.folder}/driver"}
+    (host.folder / "driver").mkdir()
+    (host.folder / "driver/libcuda.so").symlink_to(program("tests/lib/fake-cuda/libcuda.so.1"))
+    command = ["vllm", "serve", host.model, "--enable-sleep-mode", "--enforce-eager", "--port", PORT]
+    weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
+    contains(output, "Using FlashInfer for top-p & top-k sampling")
+    check(any(host.home.glob(".cache/flashinfer/**/sampling*.so")), "expected the sampler that nvcc has compiled")
+
+    host.leave_files_in_tmp("one")
+    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights, with files of others in /tmp")
+
+    host.replace()
+    host.leave_files_in_tmp("two")
+    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights on a new machine")
