@@ -75,7 +75,8 @@ def test_a_copy_shares_the_clock_of_libuuid_with_its_machine(machine, home):
 
 KERNELS = {"flashinfer": ".cache/flashinfer/0.6/90a/cached_ops/sampling/sampling.so",
            "triton": ".triton/cache/KEY/cuda_utils.so", "inductor": "torchinductor_root/ab/key.so",
-           "sglang": ".cache/sglang/jit/key/kernel.so", "variable": "named/KEY/cuda_utils.so"}
+           "sglang": ".cache/sglang/jit/key/kernel.so", "variable": "named/KEY/cuda_utils.so",
+           "tilelang": ".tilelang/cache/key/executable.so"}
 
 
 @pytest.mark.parametrize("cache", KERNELS)

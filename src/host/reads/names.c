@@ -11,10 +11,12 @@
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
 #include "base/basic/pattern.h"
+#include "base/basic/text-list.h"
 #include "base/basic/text.h"
 #include "data/copy/digest.h"
 #include "data/model/lookup.h"
 #include "host/files/path.h"
+#include "host/state/compile-caches.h"
 
 enum { TEXT_MAXIMUM = 1 << 20, SETTINGS_MAXIMUM = 64 << 10, NAMES_MAXIMUM = 4096 };
 enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings come first */
@@ -52,17 +54,6 @@ static const char *const log_files[] = {"*.log", "*.log.[0-9]*", "*/nohup.out",
 /* Only a record that is not complete leaves these out. */
 static const char *const doubtful_files[] = {"*/.git/*", "*/stored_tokens", "*resolv.conf", NULL};
 
-static const char *const cache_files[] = {"*/.cache/*",
-                                          "*/.triton/*",
-                                          "*/torchinductor_*/*",
-                                          "*/inductor_cache/*",
-                                          "*/torch_compile_cache/*",
-                                          "*/modelinfos/*",
-                                          "*/ComputeCache/*",
-                                          "*/.deep_gemm/*",
-                                          "*/.tilelang/*",
-                                          NULL};
-
 /* Only a start that fills a compile cache reads these, and their updates keep compiled code valid.
  */
 static const char *const system_headers[] = {"/usr/include/*", "/usr/lib/gcc/*",
@@ -71,8 +62,7 @@ static const char *const system_headers[] = {"/usr/include/*", "/usr/lib/gcc/*",
 /* A Python package may have a folder of such a name, too. */
 static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", NULL};
 
-/* Poetry and uv keep whole environments in a cache, and engines keep models there. */
-static const char *const package_files[] = {"*/site-packages/*", "*/dist-packages/*", NULL};
+/* Engines keep models in a cache. */
 static const char *const model_files[] = {"*/models--*/*", "*.safetensors", "*.gguf", NULL};
 
 struct read_names read_names_new(int root)
@@ -112,7 +102,7 @@ enum word_role {
 /* Returns the role of the word that follows, as in `--cache-dir PATH` but not `--no-cache PATH`. */
 static enum word_role find_next_role(const char *word)
 {
-    if (text_equal(word, "HF_HOME"))
+    if (text_equal(word, "HF_HOME") || text_is_one_of(word, compile_cache_variables))
         return WORD_NAMES_CACHE;
     return strcasestr(word, "cache") && !strchr(word, '/') && !text_starts_with(word, "--no-") &&
                    !text_starts_with(word, "--enable") && !text_starts_with(word, "--disable")
@@ -260,6 +250,12 @@ char *read_names_find_path(const struct read_names *names, const char *real)
     return text_format("%s%s", link ? json_string_value(link) : "", rest);
 }
 
+static bool is_in_usual_cache(const char *path)
+{
+    return strstr(path, "/.cache/") || text_ends_with(path, "/.cache") ||
+           compile_cache_contains(path);
+}
+
 bool read_names_differ_by_design(const struct read_names *names, const char *real)
 {
     const char *rest = NULL;
@@ -267,10 +263,10 @@ bool read_names_differ_by_design(const struct read_names *names, const char *rea
     if (pattern_matches_any(real, volatile_files) || read_names_is_log(real) ||
         pattern_matches_any(real, doubtful_files))
         return true;
-    if (pattern_matches_any(real, package_files) || read_names_is_model(real) ||
+    if (python_packages_contain(real) || read_names_is_model(real) ||
         (json_object_get(names->named, real) && !json_object_get(names->caches, real)))
         return false;
-    return pattern_matches_any(real, cache_files) || pattern_matches_any(real, system_headers) ||
+    return is_in_usual_cache(real) || pattern_matches_any(real, system_headers) ||
            (pattern_matches_any(real, cache_files_but_python) && !text_ends_with(real, ".py")) ||
            find_nearest_folder(names->caches, real, &rest);
 }
@@ -330,7 +326,7 @@ bool read_names_is_bytecode(const char *path)
 
 bool read_names_is_in_known_cache(const char *path)
 {
-    return matches_with_slash(path, cache_files) && !matches_with_slash(path, package_files);
+    return !python_packages_contain(path) && is_in_usual_cache(path);
 }
 
 enum read_class read_names_classify(const struct read_names *names, const char *path, bool is_file)
@@ -341,10 +337,10 @@ enum read_class read_names_classify(const struct read_names *names, const char *
         return READ_EXEMPT;
     if (strstr(path, "/models--"))
         return READ_DOWNLOAD;
-    if (text_ends_with(path, "/token") || matches_with_slash(path, package_files) ||
+    if (text_ends_with(path, "/token") || python_packages_contain(path) ||
         (is_file && json_object_get(names->named, path)))
         return READ_COUNTS;
-    if (matches_with_slash(path, cache_files) ||
+    if (is_in_usual_cache(path) ||
         (names && find_nearest_folder(names->caches, path, &rest)))
         return is_file && read_names_is_model(path) ? READ_DOWNLOAD : READ_EXEMPT;
     return matches_with_slash(path, system_headers) ? READ_EXEMPT : READ_COUNTS;

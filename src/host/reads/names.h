@@ -15,7 +15,7 @@ struct read_names {
     json_t *commands;     /* the command lines that were searched */
     json_t *named;        /* real paths that a word stands for */
     json_t *links;        /* for some of these, that word, if it leads through a link */
-    json_t *caches;       /* words that follow one with "cache" in it, as absolute paths */
+    json_t *caches;       /* words that follow the name of a cache, as absolute paths */
     size_t unnamed_texts; /* that were searched */
 };
 

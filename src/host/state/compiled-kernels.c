@@ -8,28 +8,14 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/json-member.h"
-#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
 #include "data/copy/sha256.h"
 #include "data/model/lookup.h"
 #include "host/files/path.h"
+#include "host/state/compile-caches.h"
 #include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
-
-/* Not all of ~/.cache: installers and build tools keep programs there, whose updates count. */
-static const char *const kernel_caches[] = {
-    "*cache/flashinfer/*",     "*/flashinfer/*/cached_ops/*",
-    "*/.triton/cache/*",       "*/triton_cache/*",
-    "*/torchinductor_*/*",     "*/inductor_cache/*",
-    "*/torch_compile_cache/*", "*cache/sglang/*",
-    "*cache/tvm-ffi/*",        NULL};
-
-static const char *const cache_variables[] = {"TRITON_CACHE_DIR",  "TORCHINDUCTOR_CACHE_DIR",
-                                              "SGLANG_CACHE_DIR",  "SGLANG_JIT_CACHE_DIR",
-                                              "TVM_FFI_CACHE_DIR", NULL};
-
-static const char *const python_packages[] = {"*/site-packages/*", "*/dist-packages/*", NULL};
 
 /* Adds the real paths of the caches that the variables of a process name to a set. */
 static void add_named_caches(json_t *folders, pid_t pid, int root)
@@ -39,7 +25,7 @@ static void add_named_caches(json_t *folders, pid_t pid, int root)
 
     if (file_read(AT_FDCWD, path, ENVIRONMENT_MAXIMUM, &variables, &length) < 0)
         return;
-    for (const char *const *name = cache_variables; *name; name++) {
+    for (const char *const *name = compile_cache_variables; *name; name++) {
         const char *value = process_find_variable(variables, length, *name);
         CLEANUP(close_fd)
         int fd = value && *value == '/' ? file_open_in_root(root, value, O_PATH, 0) : -1;
@@ -52,11 +38,11 @@ static void add_named_caches(json_t *folders, pid_t pid, int root)
 
 static bool is_in_kernel_cache(const char *path, json_t *folders)
 {
-    bool found = pattern_matches_any(path, kernel_caches);
+    bool found = compile_cache_contains(path);
 
     for (void *at = json_object_iter(folders); at; at = json_object_iter_next(folders, at))
         found |= path_is_within(path, json_object_iter_key(at));
-    return found && !pattern_matches_any(path, python_packages);
+    return found && !python_packages_contain(path);
 }
 
 void compiled_kernels_mark(json_t *uses, const struct process_tree *tree, int root)
