@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -59,6 +60,21 @@ static bool is_python_module(const struct listed_folder *folder, const char *nam
            (is_there && faccessat(folder->fd, package, F_OK, AT_SYMLINK_NOFOLLOW) == 0);
 }
 
+/* Without these members, all names count. */
+static bool is_name_of_interest(const struct listed_folder *folder, const char *name, bool is_there)
+{
+    const json_t *endings = json_object_get(folder->entry, "endings");
+
+    for (size_t i = 0; i < json_array_size(endings); i++) {
+        CLEANUP(free_ptr) char *ending = json_read_name(json_array_get(endings, i));
+
+        if (!ending || text_ends_with(name, ending))
+            return true;
+    }
+    return json_object_get(folder->entry, "modules") ? is_python_module(folder, name, is_there)
+                                                     : !endings;
+}
+
 static char *describe_other_name(const struct listed_folder *folder, const char *name, bool is_new)
 {
     CLEANUP(free_ptr) char *path = text_format("%s/%s", folder->path[1] ? folder->path : "", name);
@@ -66,7 +82,7 @@ static char *describe_other_name(const struct listed_folder *folder, const char 
 
     if (read_path_is_exempt(folder->exempt, path) || read_names_is_log(path) ||
         read_names_is_bytecode(path) || read_names_classify(NULL, path, false) != READ_COUNTS ||
-        (json_object_get(folder->entry, "modules") && !is_python_module(folder, name, is_new)) ||
+        read_names_is_of_stasis(path) || !is_name_of_interest(folder, name, is_new) ||
         (is_new && (fstatat(folder->fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
                     text_equal(read_path_type(st.st_mode), READ_TYPE_NONE))))
         return NULL;
@@ -107,6 +123,50 @@ static char *compare_folder_names(const json_t *entry, const json_t *exempt, con
             difference = describe_other_name(&folder, name, false);
     }
     return difference;
+}
+
+static int compare_name_with_listed(const void *name, const void *listed)
+{
+    return strcmp(name, *(char *const *)listed);
+}
+
+/* A listing needs no inodes, which a new machine would have to read from its disk. */
+static char *find_absent_file(const json_t *present, const json_t *exempt, const char *folder,
+                              int handle)
+{
+    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+
+    (void)name_list_read_up_to(handle, READ_NAMES_MAXIMUM, &list);
+    for (size_t i = 0; i < json_array_size(present); i++) {
+        CLEANUP(free_ptr) char *name = json_read_name(json_array_get(present, i)), *path = NULL;
+
+        if (!name || strchr(name, '/'))
+            return text_copy(READ_FILES_NAME " has an invalid path");
+        if ((list.count > 0 && bsearch(name, (void *)list.names, list.count, sizeof *list.names,
+                                       compare_name_with_listed)) ||
+            faccessat(handle, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0)
+            continue;
+        path = text_format("%s/%s", folder, name);
+        if (!read_path_is_exempt(exempt, path) &&
+            read_names_classify(NULL, path, false) == READ_COUNTS)
+            return text_format("%s is gone", path);
+    }
+    return NULL;
+}
+
+static char *compare_folder(const json_t *entry, const json_t *exempt, const char *path, int handle,
+                            const struct stat *st)
+{
+    const json_t *present = json_object_get(entry, "present");
+    char *difference = NULL;
+
+    if (read_file_has_stamp(entry, handle, path, st))
+        return NULL;
+    if (present)
+        difference = find_absent_file(present, exempt, path, handle);
+    return difference || !json_object_get(entry, "names")
+               ? difference
+               : compare_folder_names(entry, exempt, path, handle);
 }
 
 static char *compare_link_target(const json_t *entry, const char *path, int handle)
@@ -152,7 +212,5 @@ char *read_path_find_difference(const json_t *entry, const json_t *exempt, int r
         return text_format("%s has another owner or other permissions", path);
     if (is_link)
         return compare_link_target(entry, path, handle);
-    if (!json_object_get(entry, "names") || read_file_has_stamp(entry, handle, path, &st))
-        return NULL;
-    return compare_folder_names(entry, exempt, path, handle);
+    return S_ISDIR(st.st_mode) ? compare_folder(entry, exempt, path, handle, &st) : NULL;
 }

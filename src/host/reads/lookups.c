@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/basic/array.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
@@ -17,6 +18,7 @@
 #include "host/files/path.h"
 #include "host/reads/compare.h"
 #include "host/reads/names.h"
+#include "host/state/compile-caches.h"
 #include "host/state/file-digests.h"
 
 enum { LINKS_MAXIMUM = 40 }; /* as in path_resolution(7) */
@@ -73,6 +75,7 @@ void lookups_done(struct lookups *lookups)
         free(lookup);
     }
     free((void *)lookups->all);
+    free((void *)lookups->modules);
     json_decref(lookups->indexes);
     error_done(&lookups->problem);
     *lookups = (struct lookups){0};
@@ -159,6 +162,7 @@ static struct lookup *add_lookup(struct lookups *lookups, const char *path)
 
         lookup = allocate(sizeof *lookup);
         lookup->path = text_copy(path);
+        lookup->index = (uint32_t)lookups->count;
         lookup->is_watched = !is_path_of_kernel(lookups, path) && !read_names_is_bytecode(path) &&
                              (!mount || mount_choice_includes(&lookups->choice, mount));
         (void)json_object_set_new_nocheck(lookups->indexes, path,
@@ -309,12 +313,16 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
         return;
     forget_own_miss(lookups, lookup);
     lookup->uses |= LOOKUP_READ;
+    if (++lookups->read_files > READ_FILES_MAXIMUM)
+        (void)error_set(&lookups->problem, "reads-unknown", 0,
+                        "The start has read more than %d files", READ_FILES_MAXIMUM);
     examine_path_again(lookups, lookup);
     if (!lookup->mode || has_changed_since_call(lookups, lookup)) {
         lookup->contents = read_file_unknown();
         lookup->doubted = lookups->now;
-    } else if (text_ends_with(lookup->path, ".py")) {
-        lookups->has_new_modules = true;
+    } else if (text_ends_with(lookup->path, ".py") &&
+               ARRAY_GROW(lookups->modules, lookups->module_count) == 0) {
+        lookups->modules[lookups->module_count++] = lookup;
     } else {
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
     }
@@ -334,14 +342,14 @@ void lookups_note_owner(struct lookups *lookups, struct lookup *lookup)
 
 void lookups_hash_modules(struct lookups *lookups, uint64_t until_usec)
 {
-    for (size_t i = 0; lookups->has_new_modules && i < lookups->count; i++) {
-        if (!(lookups->all[i]->uses & LOOKUP_READ) || lookups->all[i]->contents)
-            continue;
-        lookups->all[i]->contents = lookups_hash_unchanged(lookups, lookups->all[i]);
+    while (lookups->hashed_modules < lookups->module_count) {
+        struct lookup *module = lookups->modules[lookups->hashed_modules++];
+
+        if (!module->contents)
+            module->contents = lookups_hash_unchanged(lookups, module);
         if (clock_now_usec() >= until_usec)
             return;
     }
-    lookups->has_new_modules = false;
 }
 
 /* The cause may also be a folder above it. */
@@ -360,12 +368,44 @@ static void note_denial(const struct lookups *lookups, struct lookup *lookup)
     }
 }
 
+bool lookups_need_only_existence(const struct lookups *lookups, const struct lookup *lookup)
+{
+    return python_packages_contain(lookup->path) &&
+           !(lookups->has_distant_bytecode && text_ends_with(lookup->path, ".py"));
+}
+
+/* Python has looked at DIR/NAME.py, and reads DIR/__pycache__/NAME.TAG.pyc in its stead. */
+void lookups_note_bytecode(struct lookups *lookups, const char *directory, const char *path)
+{
+    const char *name = path_name(path);
+    const int length = (int)strcspn(name, ".");
+    CLEANUP(free_ptr) char *parent = path_parent(path), *source = NULL;
+    struct lookup *lookup;
+
+    if (!text_equal(path_name(parent), "__pycache__")) {
+        lookups->has_distant_bytecode |= !text_equal(name + length, ".pyc");
+        return;
+    }
+    source = text_format("%.*s%.*s.py", (int)(path_name(parent) - parent), parent, length, name);
+    lookup = lookups_resolve(lookups, directory, source, true);
+    if (lookup && lookup->is_watched && lookup->uses & LOOKUP_FOUND && S_ISREG(lookup->mode))
+        note_read(lookups, lookup);
+}
+
+void lookups_note_wanted_folder(struct lookups *lookups, struct lookup *lookup)
+{
+    lookups_note_look(lookups, lookup, -EEXIST);
+    lookup->uses |= LOOKUP_WANTED;
+}
+
 void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t result)
 {
     /* Python only looks at a source to decide whether its compiled form is still valid. */
     if (lookup->is_watched && result >= 0 && S_ISREG(lookup->mode) &&
-        text_ends_with(lookup->path, ".py"))
+        text_ends_with(lookup->path, ".py") && !lookups_need_only_existence(lookups, lookup))
         note_read(lookups, lookup);
+    if (result >= 0 && lookup->uses & LOOKUP_WANTED)
+        lookup->uses |= LOOKUP_ENSURED;
     if (lookup->uses & LOOKUP_OWN)
         return;
     if (result == -ENOENT || (result < 0 && !lookup->mode)) {
@@ -440,6 +480,7 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
     else if (r < 0 && r != -ENOENT && r != -ENOTDIR)
         report_unreadable_path(lookups, lookup, r);
     lookup->names = json_array();
+    lookup->listed_at = (uint32_t)lookups->count;
     lookups->names += list.count;
     for (size_t i = 0; i < list.count; i++) {
         lookup->has_modules |= text_ends_with(list.names[i], ".py");

@@ -25,6 +25,9 @@ enum lookup_use {
     LOOKUP_APPENDED = 1 << 6,
     LOOKUP_REMOVED = 1 << 7,
     LOOKUP_READ_BACK = 1 << 8,
+    /* The start has tried to create this folder, and has then made sure that it is one. */
+    LOOKUP_WANTED = 1 << 9,
+    LOOKUP_ENSURED = 1 << 10,
 };
 
 struct lookup {
@@ -32,6 +35,8 @@ struct lookup {
     char *opened;       /* the path by which it was read, if that has links; or NULL */
     unsigned uses;      /* enum lookup_use */
     uint64_t missed_by; /* the only task that has missed it, or 0 */
+    uint32_t index;     /* into `all` of the lookups */
+    uint32_t listed_at; /* how many lookups there were when this folder was listed */
     bool is_watched;
     bool has_modules; /* it is a listed folder with Python modules */
     mode_t mode;      /* 0: it does not exist */
@@ -50,12 +55,15 @@ struct lookups {
     int root;                   /* "/" of the workload; borrowed */
     struct mount_choice choice; /* of the mounts that count */
     struct lookup **all;
-    size_t count, names;
+    size_t count, names, read_files;
+    struct lookup **modules; /* for lookups_hash_modules() */
+    size_t module_count, hashed_modules;
     json_t *indexes; /* into `all`, by path */
     struct fingerprint_budget budget;
-    int64_t since, now;   /* nanoseconds since 1970: the start, and the call that is handled */
-    uint64_t task;        /* of that call */
-    bool has_new_modules; /* for lookups_hash_modules() */
+    int64_t since, now; /* nanoseconds since 1970: the start, and the call that is handled */
+    uint64_t task;      /* of that call */
+    /* Python keeps compiled modules elsewhere than beside their sources. */
+    bool has_distant_bytecode;
     struct error problem; /* why they are incomplete; "reads-unknown" */
 };
 
@@ -75,6 +83,16 @@ struct lookup *lookups_find(const struct lookups *lookups, const char *path);
 
 /* `result` is that of the system call, which is 0 or more after a success. */
 void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t result);
+
+/* For a file *.pyc that was opened, with the arguments of lookups_resolve(). */
+void lookups_note_bytecode(struct lookups *lookups, const char *directory, const char *path);
+
+/* For a mkdir(2) that has failed with EEXIST. */
+void lookups_note_wanted_folder(struct lookups *lookups, struct lookup *lookup);
+
+/* Whether a look at a file shows only that it exists. That is so in installed Python packages, of
+ * which some programs look at every file. */
+bool lookups_need_only_existence(const struct lookups *lookups, const struct lookup *lookup);
 
 /* These are for calls that have succeeded. `flags` are those of open(2), and `use` is one of
  * LOOKUP_REPLACED and LOOKUP_REMOVED. */

@@ -51,6 +51,11 @@ static const char *const volatile_files[] = {"/etc/hosts",
 static const char *const log_files[] = {"*.log", "*.log.[0-9]*", "*/nohup.out",
                                         "*/slurm-[0-9]*.out", NULL};
 
+/* A checkpoint or a restore creates these beside the files of a workload, also by means of CRIU. */
+static const char *const names_of_stasis[] = {".stasis-*",         "stasis-earlier.*",
+                                              "link_remap.[0-9]*", "*.cr.[0-9a-f]*.ghost",
+                                              "*.cr_link",         NULL};
+
 /* Only a record that is not complete leaves these out. */
 static const char *const doubtful_files[] = {"*/.git/*", "*/stored_tokens", "*resolv.conf", NULL};
 
@@ -67,7 +72,12 @@ static const char *const model_files[] = {"*/models--*/*", "*.safetensors", "*.g
 
 struct read_names read_names_new(int root)
 {
-    return (struct read_names){root, json_object(), json_object(), json_object(), json_object(), 0};
+    return (struct read_names){.root = root,
+                               .commands = json_object(),
+                               .named = json_object(),
+                               .links = json_object(),
+                               .caches = json_object(),
+                               .temporaries = json_build("{sb sb}", "/tmp", 1, "/var/tmp", 1)};
 }
 
 void read_names_done(struct read_names *names)
@@ -76,6 +86,7 @@ void read_names_done(struct read_names *names)
     json_decref(names->named);
     json_decref(names->links);
     json_decref(names->caches);
+    json_decref(names->temporaries);
 }
 
 /* Takes `value`. The first one for a key stays. */
@@ -146,6 +157,8 @@ static void add_text_items(struct read_names *names, const char *directory, char
         const char *value = strchr(item, '=') ? strchr(item, '=') + 1 : item;
 
         next = item + strlen(item) + 1;
+        if (text_starts_with(item, "TMPDIR=/"))
+            remember_name(names->temporaries, value, json_true());
         if (strpbrk(value, SEPARATORS))
             add_path_word(names, directory, value, WORD_NAMES);
         for (char *rest = item, *word; (word = strtok_r(NULL, SEPARATORS, &rest));) {
@@ -213,16 +226,22 @@ void read_names_add_text(struct read_names *names, pid_t pid, const char *real, 
     }
 }
 
-void read_names_resolve_caches(struct read_names *names)
+static void add_real_folders(const struct read_names *names, json_t *folders)
 {
-    json_auto_t *given = json_copy(names->caches);
+    json_auto_t *given = json_copy(folders);
 
     for (void *at = json_object_iter(given); at; at = json_object_iter_next(given, at)) {
         CLEANUP(free_ptr) char *real = read_names_resolve(names, json_object_iter_key(at));
 
         if (real)
-            remember_name(names->caches, real, json_true());
+            remember_name(folders, real, json_true());
     }
+}
+
+void read_names_resolve_caches(struct read_names *names)
+{
+    add_real_folders(names, names->caches);
+    add_real_folders(names, names->temporaries);
 }
 
 /* Returns the value for the path or else for the nearest folder above it, except "/". `*ret_rest`
@@ -296,6 +315,30 @@ json_t *read_names_list_caches(const struct read_names *names)
     return list;
 }
 
+bool read_names_is_temporary(const struct read_names *names, const char *real)
+{
+    return real[1] && json_object_get(names->temporaries, real);
+}
+
+size_t read_names_find_temporary(const struct read_names *names, const char *real)
+{
+    const char *rest = real;
+
+    if (read_names_is_temporary(names, real))
+        return 0;
+    (void)find_nearest_folder(names->temporaries, real, &rest);
+    return (size_t)(rest - real);
+}
+
+bool read_names_lead_to(const struct read_names *names, const char *real)
+{
+    for (void *at = json_object_iter(names->named); at;
+         at = json_object_iter_next(names->named, at))
+        if (path_is_within(json_object_iter_key(at), real))
+            return true;
+    return false;
+}
+
 /* A pattern for the files in a folder also matches the folder then. */
 static bool matches_with_slash(const char *path, const char *const *patterns)
 {
@@ -307,6 +350,11 @@ static bool matches_with_slash(const char *path, const char *const *patterns)
 bool read_names_is_log(const char *path)
 {
     return pattern_matches_any(path, log_files);
+}
+
+bool read_names_is_of_stasis(const char *path)
+{
+    return pattern_matches_any(path_name(path), names_of_stasis);
 }
 
 bool read_names_is_in_log_folder(const char *path)
@@ -340,8 +388,7 @@ enum read_class read_names_classify(const struct read_names *names, const char *
     if (text_ends_with(path, "/token") || python_packages_contain(path) ||
         (is_file && json_object_get(names->named, path)))
         return READ_COUNTS;
-    if (is_in_usual_cache(path) ||
-        (names && find_nearest_folder(names->caches, path, &rest)))
+    if (is_in_usual_cache(path) || (names && find_nearest_folder(names->caches, path, &rest)))
         return is_file && read_names_is_model(path) ? READ_DOWNLOAD : READ_EXEMPT;
     return matches_with_slash(path, system_headers) ? READ_EXEMPT : READ_COUNTS;
 }

@@ -16,6 +16,7 @@ struct read_names {
     json_t *named;        /* real paths that a word stands for */
     json_t *links;        /* for some of these, that word, if it leads through a link */
     json_t *caches;       /* words that follow the name of a cache, as absolute paths */
+    json_t *temporaries;  /* the temporary folders: /tmp, /var/tmp, and each value of TMPDIR */
     size_t unnamed_texts; /* that were searched */
 };
 
@@ -29,7 +30,8 @@ void read_names_add_process(struct read_names *names, pid_t pid);
  * file of settings, only the links of its absolute paths count. */
 void read_names_add_text(struct read_names *names, pid_t pid, const char *real, int fd);
 
-/* Adds the real paths of the caches. Their folders may not have existed when they were named. */
+/* Adds the real paths of the caches and of the temporary folders. They may not have existed when
+ * they were named. */
 void read_names_resolve_caches(struct read_names *names);
 
 /* Returns the path by which the workload has probably opened a file. The caller frees it. */
@@ -50,7 +52,17 @@ void read_names_keep_folder(struct read_names *names, const char *folder);
 /* Returns a new array with the caches that words have named. */
 json_t *read_names_list_caches(const struct read_names *names);
 
+/* Whether a real path is a temporary folder itself. */
+bool read_names_is_temporary(const struct read_names *names, const char *real);
+
+/* Returns the length of the nearest temporary folder above a real path, or 0. */
+size_t read_names_find_temporary(const struct read_names *names, const char *real);
+
+/* Whether a word names a real path, or one below it. */
+bool read_names_lead_to(const struct read_names *names, const char *real);
+
 bool read_names_is_log(const char *path);
+bool read_names_is_of_stasis(const char *path);
 bool read_names_is_in_log_folder(const char *path);
 bool read_names_is_model(const char *path);
 bool read_names_is_bytecode(const char *path); /* Python's, for which its source stands */

@@ -188,7 +188,7 @@ static void record_until_end(struct recorder *recorder, int socket)
                                  {.fd = recorder->listener, .events = POLLIN},
                                  {.fd = recorder->start_listener, .events = POLLIN},
                                  {.fd = recorder->start_session, .events = POLLIN}};
-        const bool hashes = start && start->lookups.has_new_modules;
+        const bool hashes = start && start->lookups.hashed_modules < start->lookups.module_count;
         const int quiet = recorder->record.has_new_modules ? QUIET_MSEC : -1;
         const int ready =
             poll(waits, sizeof waits / sizeof *waits, pauses || hashes ? PAUSE_MSEC : quiet);

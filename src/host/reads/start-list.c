@@ -10,6 +10,7 @@
 #include "host/reads/compare-paths.h"
 #include "host/reads/compare.h"
 #include "host/reads/start-record.h"
+#include "host/reads/temporary-uses.h"
 
 struct start_list {
     struct lookups *lookups;
@@ -17,6 +18,8 @@ struct start_list {
     const char *directory; /* the working directory */
     json_t *files, *paths;
     json_t *own_names; /* for each folder, those in it that the start has written */
+    json_t *present;   /* for each folder, the files in it that have only to exist */
+    const struct temporary_uses *temporary;
 };
 
 static bool has_use(const struct lookup *lookup, unsigned uses)
@@ -46,8 +49,8 @@ static bool is_own_lookup(const struct lookups *lookups, const struct lookup *lo
 }
 
 /* Whether the start has looked for it, by its name or by listing its folder, as a database does for
- * its journals. Python lists the folders of its modules without regard to other files, and a logger
- * lists that of its logs. */
+ * its journals. Python lists the folders of its modules without regard to other files, a logger
+ * lists that of its logs, and a compiler lists the temporary folder. */
 static bool is_looked_for(const struct start_list *list, const struct lookup *lookup)
 {
     CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
@@ -56,7 +59,8 @@ static bool is_looked_for(const struct start_list *list, const struct lookup *lo
     if (has_use(lookup, LOOKUP_MISSED))
         return true;
     return has_use(lookup, LOOKUP_OWN) && folder && folder->names && !folder->has_modules &&
-           !text_equal(parent, list->directory) && !read_names_is_in_log_folder(lookup->path);
+           !read_names_is_temporary(list->names, parent) && !text_equal(parent, list->directory) &&
+           !read_names_is_in_log_folder(lookup->path);
 }
 
 static enum read_class classify_lookup(const struct start_list *list, const struct lookup *lookup,
@@ -75,8 +79,13 @@ static enum read_class classify_lookup(const struct start_list *list, const stru
 static void add_listed_names(const struct start_list *list, const struct lookup *folder,
                              json_t *entry)
 {
-    json_t *names = json_array(), *own = json_object_get(list->own_names, folder->path);
+    json_t *names, *own = json_object_get(list->own_names, folder->path);
+    json_t *filter = json_object_get(list->temporary->filters, folder->path);
 
+    if (read_names_is_temporary(list->names, folder->path) && !filter)
+        return;
+    (void)json_object_update(entry, filter);
+    names = json_array();
     for (size_t i = 0; i < json_array_size(folder->names); i++) {
         const char *name = json_string_value(json_array_get(folder->names, i));
         CLEANUP(free_ptr)
@@ -104,6 +113,10 @@ static json_t *describe_path(const struct start_list *list, const struct lookup 
     if (text_equal(type, READ_TYPE_NONE) && !is_missed &&
         (lookup->mode || (is_own && !has_use(lookup, LOOKUP_MISSED | LOOKUP_REMOVED))))
         return NULL;
+    /* The start has only made sure that the name of its temporary file was free. */
+    if (has_use(lookup, LOOKUP_OWN) && !lookup->mode && !has_use(lookup, LOOKUP_REMOVED) &&
+        read_names_find_temporary(list->names, lookup->path))
+        return NULL;
     /* Another program has removed it before it could be looked at, so nothing may match. */
     if (!lookup->mode && !is_missed && !is_own)
         type = READ_TYPE_UNKNOWN;
@@ -115,6 +128,7 @@ static json_t *describe_path(const struct start_list *list, const struct lookup 
                                   read_path_rights(lookup->mode, lookup->owner, lookup->group));
     if (lookup->names && S_ISDIR(lookup->mode))
         add_listed_names(list, lookup, entry);
+    (void)json_object_set(entry, "present", json_object_get(list->present, lookup->path));
     return entry;
 }
 
@@ -136,6 +150,11 @@ static void add_list_entry(const struct start_list *list, const struct lookup *l
         (void)json_object_set_new(entry, "real", json_build_name(lookup->path));
     /* A download may be missing, or more complete, and is otherwise compared. */
     set_entry_flag(entry, "optional", class == READ_DOWNLOAD);
+    /* Without such a folder, the start would create an empty one. So does a restore. */
+    set_entry_flag(entry, "optional",
+                   json_object_get(list->temporary->folders, lookup->path) &&
+                       json_array_size(json_object_get(entry, "names")) == 0 &&
+                       !json_object_get(entry, "present"));
     set_entry_flag(entry, "exempt",
                    class == READ_EXEMPT || (class == READ_DOWNLOAD && !is_file && !lookup->target));
     set_entry_flag(entry, "own", is_own);
@@ -186,6 +205,7 @@ static void add_lookup_to_list(const struct start_list *list, struct lookup *loo
     } else if (is_own) {
         entry = describe_own_file(list, lookup, class);
     } else if (class == READ_COUNTS && S_ISREG(lookup->mode) &&
+               !lookups_need_only_existence(list->lookups, lookup) &&
                !has_use(lookup, LOOKUP_MISSED | LOOKUP_DENIED)) {
         /* Its size or time has mattered, as for make. Other machines have other times. */
         entry = lookups_hash_unchanged(list->lookups, lookup);
@@ -197,38 +217,84 @@ static void add_lookup_to_list(const struct start_list *list, struct lookup *loo
         add_list_entry(list, lookup, entry, class, is_own);
 }
 
+static void append_to_folder(json_t *folders, const char *folder, const char *path)
+{
+    if (!json_object_get(folders, folder))
+        (void)json_object_set_new_nocheck(folders, folder, json_array());
+    (void)json_array_append_new(json_object_get(folders, folder), json_build_name(path_name(path)));
+}
+
+/* There can be many such files, so they are only names in the entry of their folder. Returns that
+ * folder, or NULL if the file needs an entry of its own. */
+static const struct lookup *find_folder_of_present_file(const struct start_list *list,
+                                                        const struct lookup *lookup)
+{
+    CLEANUP(free_ptr) char *parent = NULL;
+    const struct lookup *folder;
+
+    if (lookup->uses != LOOKUP_FOUND || !S_ISREG(lookup->mode) ||
+        !lookups_need_only_existence(list->lookups, lookup))
+        return NULL;
+    parent = path_parent(lookup->path);
+    folder = lookups_find(list->lookups, parent);
+    return folder && folder->is_watched && S_ISDIR(folder->mode) &&
+                   !is_own_lookup(list->lookups, folder)
+               ? folder
+               : NULL;
+}
+
 static void collect_own_names(const struct start_list *list, struct lookup *lookup)
 {
     CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
     const char *folder = *parent ? parent : "/";
 
     json_decref(lookups_renew(list->lookups, lookup, false));
-    if (!lookup->mode)
-        return;
-    if (!json_object_get(list->own_names, folder))
-        (void)json_object_set_new_nocheck(list->own_names, folder, json_array());
-    (void)json_array_append_new(json_object_get(list->own_names, folder),
-                                json_build_name(path_name(lookup->path)));
+    if (lookup->mode)
+        append_to_folder(list->own_names, folder, lookup->path);
+}
+
+static void add_all_lookups(const struct start_list *list)
+{
+    const struct lookups *lookups = list->lookups;
+    CLEANUP(free_ptr) bool *is_added = allocate(lookups->count + 1);
+
+    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++) {
+        struct lookup *lookup = lookups->all[i];
+        const struct lookup *folder =
+            lookup->is_watched ? find_folder_of_present_file(list, lookup) : NULL;
+
+        if (lookup->is_watched && has_use(lookup, LOOKUP_OWN))
+            collect_own_names(list, lookup);
+        if (folder)
+            append_to_folder(list->present, folder->path, lookup->path);
+        is_added[i] = folder != NULL;
+    }
+    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++) {
+        struct lookup *lookup = lookups->all[i];
+
+        if (lookup->is_watched && !is_added[i] &&
+            (lookup->uses || lookup->names || json_object_get(list->present, lookup->path)))
+            add_lookup_to_list(list, lookup);
+    }
 }
 
 json_t *start_record_describe(struct start_record *record, struct read_names *names)
 {
     json_auto_t *files = json_array(), *paths = json_array(), *own_names = json_object();
+    json_auto_t *present = json_object();
+    CLEANUP(temporary_uses_done) struct temporary_uses temporary = {0};
     struct lookups *lookups = &record->lookups;
-    const struct start_list list = {lookups, names, record->directory, files, paths, own_names};
+    const struct start_list list = {lookups, names,     record->directory, files,
+                                    paths,   own_names, present,           &temporary};
 
     start_record_update(record);
     if (!lookups->problem.code) {
         read_names_resolve_caches(names);
         read_names_keep_folder(names, record->directory);
         lookups_hash_modules(lookups, UINT64_MAX);
+        temporary = temporary_uses_find(lookups, names, record->directory);
+        add_all_lookups(&list);
     }
-    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++)
-        if (lookups->all[i]->is_watched && has_use(lookups->all[i], LOOKUP_OWN))
-            collect_own_names(&list, lookups->all[i]);
-    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++)
-        if (lookups->all[i]->is_watched && (lookups->all[i]->uses || lookups->all[i]->names))
-            add_lookup_to_list(&list, lookups->all[i]);
     if (!lookups->problem.code && json_array_size(files) > READ_FILES_MAXIMUM)
         (void)error_set(&lookups->problem, "reads-unknown", 0,
                         "The start has read or written more than %d files", READ_FILES_MAXIMUM);
@@ -237,7 +303,8 @@ json_t *start_record_describe(struct start_record *record, struct read_names *na
 
         return json_build("{ss}", "problem", message);
     }
-    return json_build("{sO sO so so}", "files", files, "paths", paths, "caches",
+    return json_build("{sO sO so so so}", "files", files, "paths", paths, "folders",
+                      temporary_uses_list_folders(&temporary), "caches",
                       read_names_list_caches(names), "directory",
                       json_build_name(record->directory));
 }

@@ -126,6 +126,7 @@ static void note_successful_call(struct lookups *lookups, const json_t *task,
         set_task_path(task, event->result, lookup->path);
         break;
     case TRACE_REPLACE:
+    case TRACE_MAKE_FOLDER:
         lookups_note_change(lookups, lookup, LOOKUP_REPLACED);
         break;
     case TRACE_REMOVE:
@@ -158,8 +159,8 @@ static void note_traced_call(struct lookups *lookups, const json_t *task,
         find_task_path(task, position ? (int)read_call_argument(event, position) : AT_FDCWD);
     const uint64_t flags = read_call_argument(event, call->flags);
     /* These calls also fail so if another file is missing than this one. */
-    const bool is_ambiguous =
-        call->action == TRACE_REPLACE || call->new_path || call->number == SYS_execve;
+    const bool is_ambiguous = call->action == TRACE_REPLACE || call->action == TRACE_MAKE_FOLDER ||
+                              call->new_path || call->number == SYS_execve;
     struct lookup *lookup;
 
     if (call->action == TRACE_DUPLICATE || call->action == TRACE_CONTROL) {
@@ -186,9 +187,13 @@ static void note_traced_call(struct lookups *lookups, const json_t *task,
                 event->number);
         return;
     }
+    if (call->action == TRACE_OPEN && event->result >= 0 && text_ends_with(path, ".pyc"))
+        lookups_note_bytecode(lookups, directory, path);
     lookup = lookups_resolve(lookups, directory, path, does_call_follow_link(call, flags));
     if (lookup && event->result >= 0)
         note_successful_call(lookups, task, call, event, lookup);
+    else if (lookup && call->action == TRACE_MAKE_FOLDER && event->result == -EEXIST)
+        lookups_note_wanted_folder(lookups, lookup);
     else if (lookup)
         lookups_note_look(lookups, lookup,
                           is_ambiguous && event->result == -ENOENT ? -EINVAL : event->result);

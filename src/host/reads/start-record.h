@@ -28,7 +28,8 @@ void start_record_free(struct start_record *record);
 void start_record_update(struct start_record *record);
 
 /* Returns a new object like READ_FILES_NAME (docs/internals/snapshot-format.md), or one with only
- * the text "problem". It has "directory" and "caches" in place of "exempt", and its entries may
+ * the text "problem". It has "directory" and "caches" in place of "exempt". Its list "folders" has
+ * the temporary folders that the start would have created if they had been missing. Its entries may
  * have these further members:
  *
  *     exempt    it does not count

@@ -10,6 +10,7 @@ enum trace_action {
     TRACE_LOOK,
     TRACE_OPEN,
     TRACE_REPLACE, /* it makes a new file under that name, or truncates it */
+    TRACE_MAKE_FOLDER,
     TRACE_REMOVE,
     TRACE_CHANGE_DIRECTORY,
     TRACE_CHANGE_ROOT,

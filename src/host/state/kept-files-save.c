@@ -12,6 +12,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/installation.h"
+#include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "host/files/ids.h"
 #include "host/files/path.h"
@@ -214,6 +215,20 @@ static int save_file(struct save *save, const struct criu_file *file, struct err
     return save_object(save, directory, path, &st, error);
 }
 
+static int save_folder(struct save *save, const json_t *folder, struct error *error)
+{
+    const struct kept_files_request *request = save->request;
+    CLEANUP(free_ptr) char *name = json_read_name(folder), *inside = NULL;
+    int r;
+
+    if (!name || name[0] != '/' || !path_is_valid(name + 1) ||
+        (request->is_saved && request->is_saved(name, request->context)))
+        return 0;
+    inside = text_format("%s/", name + 1);
+    r = save_parents(save, inside, error);
+    return r < 0 ? r : 0;
+}
+
 static int save_open_files(struct save *save, struct error *error)
 {
     const struct kept_files_request *request = save->request;
@@ -229,6 +244,8 @@ static int save_open_files(struct save *save, struct error *error)
 
         r = kept ? save_file(save, &file, error) : 0;
     }
+    for (size_t i = 0; r == 0 && i < json_array_size(request->folders); i++)
+        r = save_folder(save, json_array_get(request->folders, i), error);
     return r;
 }
 

@@ -51,7 +51,8 @@ struct kept_files_request {
     int root;     /* open "/" as the processes see it */
     const struct rootfs_ids *ids;
     const struct mount_table *mounts; /* of the container; NULL outside a container */
-    const json_t *remaps; /* list from host/state/remap.h, whose permanent names are saved, too */
+    const json_t *remaps;  /* list from host/state/remap.h, whose permanent names are saved, too */
+    const json_t *folders; /* further ones to save without their contents, from json_build_name() */
     /* The paths whose members are true are saved, and don't count for any limit. NULL: none. */
     const json_t *created;
     /* Threads whose rights count: a file that none of them may read is only saved if one has it

@@ -21,6 +21,7 @@
 #include "host/workload/supervisor.h"
 #include "operations/capture/container.h"
 #include "operations/capture/socket-names.h"
+#include "operations/capture/start-record.h"
 #include "operations/capture/steps.h"
 
 /* Returns whether a file is saved in another way, with the tree's own /dev/shm or with the
@@ -132,6 +133,7 @@ int capture_save_files(struct capture *capture, struct error *error)
         .ids = source->container ? &source->container->view.ids : &same_ids,
         .mounts = source->container ? &source->container->view.mounts : NULL,
         .remaps = capture->extra_state.remaps,
+        .folders = json_object_get(capture->reads.start, "folders"),
         .readers = source->container ? &threads : NULL,
         .is_saved = is_saved,
         .context = capture,
@@ -165,6 +167,7 @@ int capture_save_files(struct capture *capture, struct error *error)
     }
     if (r == 0) {
         uses = file_uses_read(&source->tree, &source->connections.outputs);
+        capture_start_record_note_ghosts(capture, root);
         compiled_kernels_mark(uses, &source->tree, root);
         save_kinds_of_state(capture, root, uses, files, request.count);
         r = capture_save_created_files(capture, root, uses, error);

@@ -19,6 +19,7 @@ struct capture_reads {
     json_t *paths;     /* its further entries, like `files` */
     json_t *patterns;  /* of the paths that may differ */
     json_t *databases; /* from databases_find_open() */
+    bool meets_ghosts; /* a comparison would see the names that CRIU gives to deleted files */
     char *problem;     /* why there is no record, or NULL */
     int session;       /* with the recorder, or -1 */
 };

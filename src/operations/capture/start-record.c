@@ -12,6 +12,7 @@
 #include "data/model/fingerprint.h"
 #include "data/model/lookup.h"
 #include "data/store/store.h"
+#include "host/criu/images/images.h"
 #include "host/files/path.h"
 #include "host/reads/compare-paths.h"
 #include "host/reads/compare.h"
@@ -273,6 +274,47 @@ int capture_start_record_check(const struct capture *capture, struct error *erro
     return r < 0 ? r : check_own_entries(capture, reads->paths, error);
 }
 
+static const json_t *find_compared_path(const struct capture *capture, const char *real)
+{
+    const json_t *entry = json_object_get(capture->reads.paths, real);
+
+    return entry && !is_entry_exempt(capture, entry, real) ? entry : NULL;
+}
+
+/* For a moment, CRIU gives a deleted file its name again, and creates the missing folders above it.
+ * `ghost` is that name with the ending .cr.NUMBER.ghost. */
+static bool would_ghost_differ(const struct capture *capture, int root, const char *ghost)
+{
+    CLEANUP(free_ptr) char *path = text_copy(ghost);
+
+    for (int dots = 0; dots < 3 && strrchr(path, '.'); dots++)
+        *strrchr(path, '.') = 0;
+    for (char *slash; (slash = strrchr(path, '/'));) {
+        CLEANUP(close_fd) int fd = file_open_in_root(root, path, O_PATH | O_NOFOLLOW, 0);
+
+        if (fd >= 0)
+            return false;
+        if (find_compared_path(capture, path))
+            return true;
+        *slash = 0;
+        if (entry_has(find_compared_path(capture, *path ? path : "/"), "names"))
+            return true;
+    }
+    return false;
+}
+
+void capture_start_record_note_ghosts(struct capture *capture, int root)
+{
+    char **ghosts = NULL;
+
+    if (!capture->reads.start ||
+        criu_images_ghost_names(capture->snapshot.images, &ghosts, NULL) < 0)
+        return;
+    for (char **ghost = ghosts; *ghost && !capture->reads.meets_ghosts; ghost++)
+        capture->reads.meets_ghosts = would_ghost_differ(capture, root, *ghost);
+    criu_names_free(ghosts);
+}
+
 /* Most programs have a file of their locale mapped, which no snapshot contains. */
 static bool may_be_brought_back(const struct capture *capture, const json_t *entry,
                                 const char *real)
@@ -309,7 +351,7 @@ json_t *capture_start_record_describe(struct capture *capture)
 {
     const struct capture_reads *reads = &capture->reads;
     struct similar_notes changed = {0};
-    bool has_open = false;
+    bool has_open = reads->meets_ghosts;
     json_t *files = list_compared_entries(capture, reads->files, &changed, &has_open);
     json_t *paths = list_compared_entries(capture, reads->paths, &changed, &has_open);
     json_t *exempt = json_copy(json_object_get(reads->start, "caches"));

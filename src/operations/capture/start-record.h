@@ -19,5 +19,9 @@ bool capture_start_record_is_required(const struct capture *capture);
  * "reads-unknown", "file-changed". */
 int capture_start_record_check(const struct capture *capture, struct error *error);
 
+/* Looks for deleted files in CRIU's images that a restore must not create before it has compared
+ * the record. */
+void capture_start_record_note_ghosts(struct capture *capture, int root);
+
 /* Returns the new contents of READ_FILES_NAME, and adds START_RECORD_MEMBER to the manifest. */
 json_t *capture_start_record_describe(struct capture *capture);
