@@ -16,8 +16,6 @@
 #include "base/basic/ipc.h"
 #include "base/basic/text.h"
 
-enum { DOCUMENT_MAXIMUM = 128 << 20 };
-
 int ipc_document_listen(const char *directory, const char *name)
 {
     CLEANUP(close_fd) int folder = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -53,7 +51,7 @@ void ipc_document_send(int connection, const json_t *document)
         (void)ipc_send_at_once(connection, "", 1, &file, 1);
 }
 
-int ipc_document_receive(int connection, int timeout_msec, json_t **ret_document)
+int ipc_document_receive(int connection, int timeout_msec, size_t maximum, json_t **ret_document)
 {
     CLEANUP(free_ptr) char *link = NULL, *text = NULL;
     CLEANUP(close_fd) int file = -1;
@@ -66,7 +64,7 @@ int ipc_document_receive(int connection, int timeout_msec, json_t **ret_document
     if (n < 0 || file < 0)
         return n == -EAGAIN ? -ETIMEDOUT : -EPROTO;
     link = text_format("/proc/self/fd/%d", file);
-    r = file_read(AT_FDCWD, link, DOCUMENT_MAXIMUM, &text, &length);
+    r = file_read(AT_FDCWD, link, maximum, &text, &length);
     if (r < 0)
         return r;
     document = json_loadb(text, length, JSON_DECODE_ANY, NULL);

@@ -13,4 +13,6 @@ int ipc_document_listen(const char *directory, const char *name);
 int ipc_document_connect(int socket_file);
 
 void ipc_document_send(int connection, const json_t *document);
-int ipc_document_receive(int connection, int timeout_msec, json_t **ret_document);
+
+/* -EFBIG: its text has more than `maximum` bytes. */
+int ipc_document_receive(int connection, int timeout_msec, size_t maximum, json_t **ret_document);

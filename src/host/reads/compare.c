@@ -8,6 +8,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
+#include "base/basic/json-shape.h"
 #include "base/basic/text.h"
 #include "data/copy/thread-pool.h"
 #include "data/model/fingerprint.h"
@@ -16,6 +17,7 @@
 #include "host/state/file-digests.h"
 
 enum { THREADS = 8, FILES_OF_THREAD = 64 }; /* on a new machine, they wait for the disk */
+enum { DEPTH_MAXIMUM = 8, VALUES_MAXIMUM = 8 << 20 };
 
 struct read_comparison {
     const json_t *files, *paths, *exempt;
@@ -23,6 +25,12 @@ struct read_comparison {
     unsigned char *verdicts;
     atomic_size_t next;
 };
+
+bool read_files_fit(const char *text, size_t length)
+{
+    return length <= READ_DOCUMENT_MAXIMUM &&
+           json_shape(text, length, DEPTH_MAXIMUM, VALUES_MAXIMUM) == JSON_SHAPE_SOUND;
+}
 
 int read_files_load(int fd, json_t **ret_document, struct error *error)
 {
@@ -34,7 +42,7 @@ int read_files_load(int fd, json_t **ret_document, struct error *error)
 
     if (r < 0 && r != -EFBIG)
         return error_set(error, "snapshot-read", r, "Can't read " READ_FILES_NAME);
-    document = r < 0 ? NULL : json_loadb(text, length, 0, NULL);
+    document = r < 0 || !read_files_fit(text, length) ? NULL : json_loadb(text, length, 0, NULL);
     files = json_object_get(document, "files");
     if (!json_is_array(files) || json_array_size(files) > READ_FILES_MAXIMUM ||
         json_array_size(json_object_get(document, "paths")) > READ_PATHS_MAXIMUM)

@@ -16,11 +16,15 @@
 #define READ_FILES_NAME "read-files.json"
 
 /* Member of the manifest, with a complete record: {"open": BOOLEAN}, which says whether the
- * processes have one of its files open that a restore may bring back. */
+ * processes have a file open that a restore may bring back where the record would notice it. */
 #define START_RECORD_MEMBER "start_record"
 
-enum { READ_FILES_MAXIMUM = 32768, READ_PATHS_MAXIMUM = 200000, READ_NAMES_MAXIMUM = 500000 };
-enum { READ_DOCUMENT_MAXIMUM = 64 << 20 };
+/* A start of vLLM's CUDA build reads about 10,000 files, and may look at 30,000 more. */
+enum { READ_FILES_MAXIMUM = 500000, READ_PATHS_MAXIMUM = 1000000, READ_NAMES_MAXIMUM = 2000000 };
+enum { READ_DOCUMENT_MAXIMUM = 256 << 20 };
+
+/* The record of the files that are read (record.h) stays in memory as long as its workload runs. */
+enum { READ_LASTING_FILES_MAXIMUM = 131072 };
 
 /* A restore on another machine has to read as much. Files above READ_SMALL_BYTES are hashed whole
  * until READ_WHOLE_BYTES are used up, and by samples then. */
@@ -34,6 +38,9 @@ enum read_verdict {
     READ_REPLACED,   /* it is an open database, and has another inode */
     READ_UNREADABLE, /* its storage has failed, or a complete record may not open it */
 };
+
+/* Whether the text of a document is within the limits of read_files_load(). */
+bool read_files_fit(const char *text, size_t length);
 
 /* Reads READ_FILES_NAME, which is untrusted. Errors: "snapshot-read", "snapshot-manifest". */
 int read_files_load(int fd, json_t **ret_document, struct error *error);

@@ -65,7 +65,7 @@ static void remember_written_inode(struct read_record *record, const struct stat
 {
     CLEANUP(free_ptr) char *inode = name_inode(st);
 
-    if (json_object_size(record->written) == READ_FILES_MAXIMUM)
+    if (json_object_size(record->written) == READ_LASTING_FILES_MAXIMUM)
         (void)json_object_del(record->written,
                               json_object_iter_key(json_object_iter(record->written)));
     (void)json_object_set_new(record->written, inode, json_true());
@@ -114,7 +114,7 @@ static void prune_read_files(struct read_record *record)
         if (fd < 0)
             (void)json_object_del(record->files, real);
     }
-    record->is_full = json_object_size(record->files) > READ_FILES_MAXIMUM * 9 / 10;
+    record->is_full = json_object_size(record->files) > READ_LASTING_FILES_MAXIMUM * 9 / 10;
 }
 
 /* A process that reads a file again has the new version. If another one does, the first may still
@@ -157,7 +157,7 @@ static void add_read_file(struct read_record *record, const char *real, int fd, 
         (void)fingerprint_take(entry, fd, st->stx_size > READ_SMALL_BYTES, &record->budget);
     read_names_add_text(&record->names, pid, real, fd);
     (void)json_object_set_nocheck(record->files, real, entry);
-    if (json_object_size(record->files) >= READ_FILES_MAXIMUM)
+    if (json_object_size(record->files) >= READ_LASTING_FILES_MAXIMUM)
         prune_read_files(record);
 }
 
@@ -220,7 +220,7 @@ void read_record_inherit(struct read_record *record, const json_t *list)
         if (!again)
             (void)json_object_set_nocheck(record->files, real, entry);
     }
-    record->is_full |= json_object_size(record->files) > READ_FILES_MAXIMUM;
+    record->is_full |= json_object_size(record->files) > READ_LASTING_FILES_MAXIMUM;
 }
 
 /* Whether the workload has written the file that has this path now. */

@@ -328,7 +328,9 @@ int recorder_ask(int socket_file, json_t **ret_record, int *ret_session)
 {
     CLEANUP(close_fd) int session = ipc_document_connect(socket_file);
     json_auto_t *list = NULL;
-    int r = session < 0 ? session : ipc_document_receive(session, ANSWER_TIMEOUT_MSEC, &list);
+    int r = session < 0
+                ? session
+                : ipc_document_receive(session, ANSWER_TIMEOUT_MSEC, READ_DOCUMENT_MAXIMUM, &list);
 
     if (r < 0 || json_is_null(list) || json_array_size(list) > READ_FILES_MAXIMUM)
         return r < 0 ? r : -EOVERFLOW;

@@ -52,5 +52,6 @@ void recorder_stop(int socket);
  * read_record_describe(). It has all that has happened before the call.
  * `socket_file` is the recorder's socket, opened with O_PATH. As long as `*ret_session` is open,
  * the caller may open files of the workload without making them a part of the record. Returns 0 or
- * a negative errno. -EOVERFLOW: the workload has read too many files, or too fast. */
+ * a negative errno. -EOVERFLOW: the workload has read too many files, or too fast. -EFBIG: their
+ * paths are too long. */
 int recorder_ask(int socket_file, json_t **ret_record, int *ret_session);

@@ -19,11 +19,14 @@
 #include "host/reads/kernel-types.h"
 
 enum {
-    /* The ring takes 100,000 events, which is twice as many as a start of vLLM has. */
+    /* The ring takes 100,000 events. */
     RING_BYTES = 16 << 20,
     /* It counts against the memory limit of the program, so under a low one it is smaller. */
     RING_SHARE = 128,
     RING_BYTES_MINIMUM = 1 << 20,
+    /* A program can look at files faster than they are recorded. Its events then wait in memory of
+     * this process, up to this many times the size of the ring. */
+    BACKLOG_RINGS = 8,
     TASKS_MAXIMUM = 16384,
     STATUS_MAXIMUM = 1 << 20,
 };
@@ -214,25 +217,102 @@ static bool has_lost_events(const struct trace *trace)
     return lost;
 }
 
+/* Events that were moved out of the ring, in the same form. */
+struct backlog_part {
+    struct backlog_part *next;
+    size_t bytes, handled;
+    char events[];
+};
+
+struct backlog {
+    struct backlog_part *first, *last;
+    size_t bytes;
+};
+
+static void remove_first_part(struct backlog *backlog)
+{
+    struct backlog_part *part = backlog->first;
+
+    backlog->first = part->next;
+    backlog->bytes -= part->bytes;
+    free(part);
+}
+
+static void backlog_done(struct backlog *backlog)
+{
+    while (backlog->first)
+        remove_first_part(backlog);
+}
+
+static unsigned long read_produced_bytes(const struct trace *trace)
+{
+    return __atomic_load_n((unsigned long *)trace->producer, __ATOMIC_ACQUIRE);
+}
+
+static const char *find_in_ring(const struct trace *trace, unsigned long at)
+{
+    return (const char *)trace->producer + page_bytes() + at % trace->ring_bytes;
+}
+
+/* Waits while the kernel is copying the event. */
+static uint32_t read_event_length(const void *header)
+{
+    uint32_t length;
+
+    while ((length = __atomic_load_n((const uint32_t *)header, __ATOMIC_ACQUIRE)) &
+           BPF_RINGBUF_BUSY_BIT)
+        (void)sched_yield();
+    return length;
+}
+
+static size_t count_event_bytes(uint32_t length)
+{
+    return (BPF_RINGBUF_HDR_SZ + (size_t)length + 7) / 8 * 8;
+}
+
+/* Empties the ring once a quarter of it is full. Returns false if events were lost. */
+static bool relieve_ring(struct trace *trace, struct backlog *backlog)
+{
+    unsigned long *consumed = trace->consumer;
+    const unsigned long end = read_produced_bytes(trace);
+    const size_t bytes = end - *consumed;
+    struct backlog_part *part;
+
+    if (bytes < trace->ring_bytes / 4 ||
+        backlog->bytes + bytes > BACKLOG_RINGS * (size_t)trace->ring_bytes)
+        return true;
+    part = malloc(sizeof *part + bytes);
+    if (!part)
+        return true;
+    for (unsigned long at = *consumed; at != end;)
+        at += count_event_bytes(read_event_length(find_in_ring(trace, at)));
+    *part = (struct backlog_part){.bytes = bytes};
+    memcpy(part->events, find_in_ring(trace, *consumed), bytes);
+    __atomic_store_n(consumed, end, __ATOMIC_RELEASE);
+    *(backlog->first ? &backlog->last->next : &backlog->first) = part;
+    backlog->last = part;
+    backlog->bytes += bytes;
+    return !has_lost_events(trace);
+}
+
 bool trace_read(struct trace *trace, trace_handler *handle, void *context)
 {
-    const char *data = (const char *)trace->producer + page_bytes();
-    const unsigned long end = __atomic_load_n((unsigned long *)trace->producer, __ATOMIC_ACQUIRE);
+    CLEANUP(backlog_done) struct backlog backlog = {0};
+    const unsigned long end = read_produced_bytes(trace);
     unsigned long *consumed = trace->consumer;
 
-    for (unsigned long at = *consumed; at != end;) {
-        const void *header = data + at % trace->ring_bytes;
-        const void *event = (const char *)header + BPF_RINGBUF_HDR_SZ;
-        const uint32_t length = __atomic_load_n((const uint32_t *)header, __ATOMIC_ACQUIRE);
+    while ((backlog.first || *consumed < end) && relieve_ring(trace, &backlog)) {
+        struct backlog_part *part = backlog.first;
+        const char *header = part ? part->events + part->handled : find_in_ring(trace, *consumed);
+        const uint32_t length = read_event_length(header);
 
-        if (length & BPF_RINGBUF_BUSY_BIT) { /* the kernel is copying it */
-            (void)sched_yield();
-            continue;
-        }
-        if (!handle(event, length > sizeof(struct trace_event), context))
+        if (!handle((const void *)(header + BPF_RINGBUF_HDR_SZ),
+                    length > sizeof(struct trace_event), context))
             break;
-        at += (BPF_RINGBUF_HDR_SZ + length + 7) / 8 * 8;
-        __atomic_store_n(consumed, at, __ATOMIC_RELEASE);
+        if (!part)
+            __atomic_store_n(consumed, *consumed + count_event_bytes(length), __ATOMIC_RELEASE);
+        else if ((part->handled += count_event_bytes(length)) == part->bytes)
+            remove_first_part(&backlog);
     }
     return !has_lost_events(trace);
 }

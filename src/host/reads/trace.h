@@ -28,5 +28,6 @@ int trace_descriptor(const struct trace *trace);
 /* `has_path`: whether the event has that member. Returns false to get no further events. */
 typedef bool trace_handler(const struct trace_event *event, bool has_path, void *context);
 
-/* Handles the events that have occurred until now. Returns false if some were lost. */
+/* Handles the events that have occurred until now, and later ones that would fill the ring
+ * meanwhile. Returns false if some were lost. */
 bool trace_read(struct trace *trace, trace_handler *handle, void *context);

@@ -13,7 +13,7 @@
 #include "base/proc/process.h"
 #include "host/workload/supervisor.h"
 
-enum { ANSWER_TIMEOUT_MSEC = 10000 };
+enum { ANSWER_TIMEOUT_MSEC = 10000, ANSWER_MAXIMUM = 128 << 20 };
 
 bool own_files_contain(const json_t *set, const char *path)
 {
@@ -61,8 +61,9 @@ int own_files_ask(int socket_file, json_t **ret_list)
 {
     CLEANUP(close_fd) int connection = ipc_document_connect(socket_file);
 
-    return connection < 0 ? connection
-                          : ipc_document_receive(connection, ANSWER_TIMEOUT_MSEC, ret_list);
+    return connection < 0
+               ? connection
+               : ipc_document_receive(connection, ANSWER_TIMEOUT_MSEC, ANSWER_MAXIMUM, ret_list);
 }
 
 int own_files_read(pid_t supervisor, json_t **ret_list)

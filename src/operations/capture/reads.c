@@ -23,6 +23,8 @@
 
 enum { LARGE_BYTES = 1 << 20 };
 
+#define PATHS_TOO_LONG "The paths that the workload has used are too long for a snapshot"
+
 /* Whether a restore is refused if a file differs. An engine is expected to be what a cold start
  * would be, and any other program to continue where it was. */
 static bool are_reads_binding(const struct capture *capture)
@@ -69,7 +71,9 @@ static json_t *receive_source_record(struct capture *capture)
     if (r == -EOVERFLOW)
         note_missing_record(
             capture, text_format("The workload has read more than %d files, or too many at once",
-                                 READ_FILES_MAXIMUM));
+                                 READ_LASTING_FILES_MAXIMUM));
+    else if (r == -EFBIG)
+        note_missing_record(capture, text_copy(PATHS_TOO_LONG));
     else if (r < 0 && r != -ENOENT)
         note_missing_record(
             capture,
@@ -250,9 +254,8 @@ int capture_reads_save(struct capture *capture, struct error *error)
     document = capture->reads.start ? capture_start_record_describe(capture)
                                     : describe_counted_files(capture);
     text = json_dumps(document, JSON_COMPACT);
-    if (text && strlen(text) > READ_DOCUMENT_MAXIMUM)
-        return error_set(error, "reads-unknown", 0,
-                         "The paths that the workload has used are too long for a snapshot");
+    if (text && !read_files_fit(text, strlen(text)))
+        return error_set(error, "reads-unknown", 0, PATHS_TOO_LONG);
     fd = file_open_beneath(snapshot_writer_directory(capture->snapshot.writer), READ_FILES_NAME,
                            O_WRONLY | O_CREAT | O_EXCL, 0600);
     r = fd < 0 ? fd : !text ? -ENOMEM : file_write_all(fd, text, strlen(text));
