@@ -293,7 +293,7 @@ def test_a_dead_file_server_keeps_nothing_from_starting(machine):
 @pytest.mark.parametrize("loss", ["killed", "too-many"])
 @pytest.mark.long(but=["killed"])
 def test_a_lost_record_costs_only_a_note(machine, loss):
-    reader = Reader(machine, {f"data/{number}": "" for number in range(33000 if loss == "too-many" else 1)})
+    reader = Reader(machine, {f"data/{number}": "" for number in range(131100 if loss == "too-many" else 1)})
     reader.start("read(*pathlib.Path('data').iterdir())")
     if loss == "killed":
         os.kill(*find_recorders(machine), signal.SIGKILL)

@@ -7,6 +7,7 @@ import pathlib
 import re
 import shlex
 import signal
+import sys
 import tempfile
 
 import pytest
@@ -135,6 +136,63 @@ logs = open('logs/output', 'w'), open('logs/app.log', 'a+'), open('app.log', 'a'
     expect_restored(machine, *command, **more)
 
 
+def test_a_start_that_compiles_in_the_temporary_folder(machine, home):
+    # It lists the folder as nvcc does, needs one in it as CuTe DSL does, and deletes a library as TileLang does.
+    shell(home, "mkdir -p tmp/user/kernels tmp/old; echo a > tmp/settings")
+    command = server(machine, """
+read('tmp/settings'); os.listdir('tmp'); os.makedirs('tmp/user/kernels', exist_ok=True)
+os.mkdir('tmp/build'); os.path.exists('tmp/build/a.so'); pathlib.Path('tmp/build/a.so').write_text('a')
+code = map_file('tmp/build/a.so', 5); os.remove('tmp/build/a.so'); os.rmdir('tmp/build')
+""", "[chr(code[0]), os.path.isdir('tmp/user/kernels')]")
+    more = {"cwd": home, "variables": {"TMPDIR": str(home / "tmp")}}
+    expect_saved(machine, *command, **more)
+    shell(home, "rm -r tmp/user tmp/old; touch tmp/new")
+    equal(expect_restored(machine, *command, **more), ["a", True])
+    shell(home, "echo b > tmp/settings")
+    expect_saved(machine, *command, why=f"{home}/tmp/settings has changed", **more)
+
+
+@pytest.mark.long
+def test_a_deleted_library_in_a_listed_folder(machine, home):
+    # CRIU creates its folder again, so the record is compared before that.
+    command = server(machine, "os.listdir('.'); os.mkdir('build'); pathlib.Path('build/a.so').write_text('a');"
+                              "code = map_file('build/a.so', 5); os.remove('build/a.so'); os.rmdir('build')", "''")
+    expect_saved(machine, *command, cwd=home)
+    manifest, = machine.folder.glob("store/auto-*/versions/1/manifest.json")
+    equal(json.loads(manifest.read_text())["start_record"], {"open": True})
+    expect_restored(machine, *command, cwd=home)
+
+
+def test_an_installed_module_counts_once_it_is_imported(machine, home):
+    shell(home, f"mkdir site-packages; cd site-packages; echo a=1 | tee used.py > unused.py; touch -d yesterday *;"
+                f"{sys.executable} -m compileall -q .")
+    command = server(machine, "os.stat('site-packages/unused.py'); sys.path.append('site-packages'); import used",
+                     "used.a")
+    expect_saved(machine, *command, cwd=home)
+    shell(home, "echo a=22 > site-packages/unused.py")
+    equal(expect_restored(machine, *command, cwd=home), 1)
+    shell(home, "echo a=22 > site-packages/used.py")
+    equal(expect_saved(machine, *command, why="/used.py has changed", cwd=home), 22)
+
+
+@pytest.mark.long
+def test_ten_times_the_files_of_a_cuda_installation(machine, home):
+    # The start looks at them faster than they are recorded.
+    for number in range(420000):
+        if number % 100 == 0:
+            (home / f"site-packages/{number // 100}").mkdir(parents=True)
+        os.mknod(f"{home}/site-packages/{number // 100}/{number}.h")
+    command = server(machine, """
+for number in range(420000):
+    name = f'site-packages/{number // 100}/{number}.h'
+    os.path.exists(name) if number % 4 else os.close(os.open(name, os.O_RDONLY))
+""", "''")
+    expect_saved(machine, *command, cwd=home)
+    expect_restored(machine, *command, cwd=home)
+    (home / "site-packages/4199/419999.h").unlink()
+    expect_saved(machine, *command, why="/419999.h is gone", cwd=home)
+
+
 def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
     script = machine.folder / "serve"
     write(script, f"#!/bin/sh\nls > /dev/null; echo $$ > kernel; exec {shlex.join(vllm())}\n")
@@ -182,8 +240,7 @@ INCOMPLETE = {
     "chroot": ("os.fork() or (os.chroot('.'), os._exit(0)); os.wait()", "has changed its root directory"),
     "unknown folder": ("import socket; a, b = socket.socketpair(); socket.send_fds(a, [b'x'], [os.open('.', 0)]);"
                        "os.access('x', 0, dir_fd=socket.recv_fds(b, 1, 1)[1][0])", "whose path is not known"),
-    "too many files": ("[pathlib.Path(str(n)).touch() for n in range(33000)]", "more than 32768 files"),
-    "too many paths": ("[os.access(str(n), 0) for n in range(210000)]", "The start has used "),
+    "too many paths": ("[os.access(str(n), 0) for n in range(1010000)]", "The start has used "),
 }
 
 

@@ -1,0 +1,3 @@
+test('start-list',
+  executable('test-start-list', 'test-start-list.c', dependencies: [basic, reads, cmocka]),
+  suite: 'unit')
