@@ -81,7 +81,7 @@ def test_systemd_is_notified_when_the_port_opens(machine):
         with Manager(machine, name) as manager:
             start = manager.start(command, "--engine", "vllm", variables={"STASIS_FAULT": f"{fault}:stop"})
             attempt = await_stopped_child(start)
-            equal(manager.find(""), ["EXTEND_TIMEOUT_USEC=3600000000"], "the messages while the port is closed")
+            equal(manager.find(""), ["EXTEND_TIMEOUT_USEC=9000000000"], "the messages while the port is closed")
             os.kill(attempt, signal.SIGCONT)
             manager.await_ready()
             contains(start.line(), way)

@@ -67,7 +67,8 @@ void notify_begin(void)
     const char *name = getenv("NOTIFY_SOCKET");
     /* A save, or a restore that fails, must not use up the 90 seconds that a start usually has. */
     CLEANUP(free_ptr)
-    char *extension = text_format("EXTEND_TIMEOUT_USEC=%d000000", 2 * AUTO_READY_SECONDS);
+    char *extension =
+        text_format("EXTEND_TIMEOUT_USEC=%d000000", (AUTO_READY_ROUNDS + 1) * AUTO_READY_SECONDS);
 
     if (!name || !*name)
         return;

@@ -11,6 +11,9 @@
 /* How long a program may take to get ready, unless its profile says otherwise. */
 enum { AUTO_READY_SECONDS = 1800 };
 
+/* A start that is still busy after that time gets it again, up to this many times in all. */
+enum { AUTO_READY_ROUNDS = 4 };
+
 /* Everything is borrowed. */
 struct auto_request {
     const struct invocation *invocation;

@@ -24,6 +24,7 @@
 #include "operations/capture/capture.h"
 #include "operations/hooks/source.h"
 #include "programs/snapshotctl/auto/retention.h"
+#include "programs/snapshotctl/auto/stall.h"
 #include "programs/snapshotctl/auto/variables.h"
 #include "programs/snapshotctl/auto/work.h"
 
@@ -37,6 +38,8 @@ struct save {
     struct store *store;
     struct sha256_hex machine;
     int lock;
+    bool is_ready;
+    int status; /* of the last answer before that, or 0 */
 };
 
 static struct sha256_hex name_machine(const char *state)
@@ -92,10 +95,11 @@ static int admit_source(void *context, const json_t *recipe, struct error *error
 
 static void report_source_stage(void *context, enum hooks_stage stage, pid_t pid, pid_t inner_pid)
 {
-    const struct save *save = context;
+    struct save *save = context;
 
     (void)pid;
     (void)inner_pid;
+    save->is_ready = true;
     if (stage == HOOKS_WAKING)
         return;
     attempt_send_stage(save->child, stage == HOOKS_READY   ? ATTEMPT_READY
@@ -106,10 +110,11 @@ static void report_source_stage(void *context, enum hooks_stage stage, pid_t pid
 static void report_ready_attempt(void *context, const char *name, const struct error *last,
                                  int status)
 {
-    const struct save *save = context;
+    struct save *save = context;
     CLEANUP(free_ptr) char *action = text_to_utf8(name);
     json_t *wait = json_build("{ss si}", "action", action, "status", status);
 
+    save->status = status;
     if (last->code)
         error_to_json(last, wait);
     attempt_send_values(save->child, json_build("{so}", "wait", wait));
@@ -174,6 +179,32 @@ void auto_await_ready(struct attempt_child *child)
     attempt_send_end(child, &failure);
 }
 
+/* An engine may compile its kernels for longer than the hook `ready` waits, and such a start gains
+ * most from a snapshot. No client loses by a longer wait, because the program serves nobody yet. */
+static int capture_slow_start(struct save *save, const json_t *recipe,
+                              const struct capture_request *request,
+                              struct capture_result *ret_result, struct error *error)
+{
+    uint16_t port = 0;
+
+    (void)recipe_client_port(recipe, &port, NULL);
+    for (unsigned round = 1;; round++) {
+        const uint64_t begun = clock_now_usec();
+        int r = capture_run(request, ret_result, error);
+
+        if (r == 0 || save->is_ready ||
+            !stall_has_run_out(error, save->status, clock_seconds_since(begun)) ||
+            (save->status == 0 && tree_listens_on(save->work->root, port)) ||
+            !stall_finds_busy(save->work->root))
+            return r;
+        if (round == AUTO_READY_ROUNDS)
+            return error_set(error, "source-not-ready", 0,
+                             "The program is still busy with its start after %u minutes",
+                             round * AUTO_READY_SECONDS / 60);
+        error_done(error);
+    }
+}
+
 static int save_when_ready(struct save *save, struct capture_result *ret_result,
                            struct error *error)
 {
@@ -212,7 +243,7 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
     /* What this machine has learned of a version must not apply to another with its number. */
     store_skip_versions(save->store, work->history->version);
     attempt_send_stage(save->child, ATTEMPT_WAITING);
-    return capture_run(&request, ret_result, error);
+    return capture_slow_start(save, recipe, &request, ret_result, error);
 }
 
 static void finish_save(const struct save *save, const struct capture_result *result,

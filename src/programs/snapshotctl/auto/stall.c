@@ -6,9 +6,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/basic/clock.h"
 #include "base/basic/error-json.h"
 #include "base/basic/file.h"
+#include "base/basic/interrupt.h"
 #include "base/basic/json-member.h"
+#include "base/proc/ending.h"
 #include "base/proc/parse.h"
 #include "base/proc/sockets.h"
 #include "programs/snapshotctl/auto/outcome.h"
@@ -45,6 +48,19 @@ bool stall_advance(struct stall *stall, struct stall_usage usage, bool looks_wro
            stall->idle_seconds >= (looks_wrong ? IDLE_AND_WRONG_SECONDS : IDLE_SECONDS);
 }
 
+void stall_excuse_busy_start(const struct stall *stall, struct error *reason)
+{
+    if (stall->idle_seconds < IDLE_AND_WRONG_SECONDS && error_is(reason, "hook-address"))
+        (void)error_set(reason, "source-not-ready", 0, "The program is still busy with its start");
+}
+
+bool stall_has_run_out(const struct error *failure, int status, double seconds)
+{
+    return seconds >= AUTO_READY_SECONDS &&
+           (error_is(failure, "hook-address") ||
+            (error_is(failure, "hook-timeout") && status == STATUS_LOADING));
+}
+
 /* A download, or a read from a slow disk, needs little of the processor. */
 static uint64_t read_moved_bytes(pid_t pid)
 {
@@ -75,6 +91,20 @@ static struct stall_usage read_usage(pid_t root)
         usage.bytes += read_moved_bytes(tree.processes[i].pid);
     }
     return usage;
+}
+
+bool stall_finds_busy(pid_t root)
+{
+    struct stall stall = {.usage = read_usage(root)};
+
+    while (!interrupt_recorded() && !process_is_ending(root) && stall.idle_seconds < IDLE_SECONDS) {
+        for (unsigned i = 0; i < STALL_STEP_SECONDS * 10 && !interrupt_recorded(); i++)
+            clock_sleep_msec(100);
+        (void)stall_advance(&stall, read_usage(root), false);
+        if (stall.idle_seconds == 0)
+            return !process_is_ending(root);
+    }
+    return false;
 }
 
 static bool is_tcp_listener(const struct socket_entry *entry, const void *context)
@@ -111,13 +141,16 @@ static bool explain_wait(const struct attempt *attempt, const struct auto_work *
     const uint16_t found = port ? find_listening_port(work->root, port) : 0;
 
     if (found != port) {
-        if (found)
+        /* The port of a known engine is that of its flags, so another one is internal. */
+        const bool is_engine = json_object_get(work->request->profile, "commands") != NULL;
+
+        if (is_engine && found >= KERNEL_PORT_LEAST)
+            (void)error_set(reason, "source-not-ready", 0, "The engine does not listen there yet");
+        else if (found)
             (void)error_set(reason, "hook-address", 0, "The program listens on port %u", found);
         else
             (void)error_set(reason, "hook-address", 0, "The program listens on no port");
-        /* The port of a known engine is that of its flags, so another one is internal. */
-        return found > 0 && found < KERNEL_PORT_LEAST &&
-               !json_object_get(work->request->profile, "commands");
+        return found > 0 && found < KERNEL_PORT_LEAST && !is_engine;
     }
     if (json_object_get(wait, "code"))
         (void)error_from_json(wait, reason);
@@ -138,10 +171,13 @@ char *stall_watch(struct attempt *attempt, const struct auto_work *work, uint16_
         const uint16_t expected = attempt->gate->packets >= 0 ? attempt->gate->port : port;
         const bool looks_wrong = explain_wait(attempt, work, expected, &reason);
 
-        if (stall_advance(&stall, read_usage(work->root), looks_wrong) && reason.code)
-            return auto_outcome_format_wait(
-                json_member_text(json_object_get(attempt->values, "wait"), "action"), expected,
-                &reason);
+        if (!stall_advance(&stall, read_usage(work->root), looks_wrong) || !reason.code)
+            continue;
+        if (find_listening_port(work->root, expected) != expected || expected == 0)
+            stall_excuse_busy_start(&stall, &reason);
+        return auto_outcome_format_wait(
+            json_member_text(json_object_get(attempt->values, "wait"), "action"), expected,
+            &reason);
     }
     return NULL;
 }

@@ -36,11 +36,37 @@ static void a_program_may_load_for_a_quarter_of_an_hour(void **state)
     assert_int_equal(seconds_until_line(computes, 3600, true), 900);
 }
 
+static void a_busy_start_is_not_blamed_on_its_port(void **state)
+{
+    struct error reason = ERROR_INIT;
+
+    (void)state;
+    (void)error_set(&reason, "hook-address", 0, "The program listens on port 43211");
+    stall_excuse_busy_start(&(struct stall){.seconds = 900, .idle_seconds = 60}, &reason);
+    assert_string_equal(reason.code, "hook-address");
+    stall_excuse_busy_start(&(struct stall){.seconds = 900}, &reason);
+    assert_string_equal(reason.code, "source-not-ready");
+    error_done(&reason);
+}
+
+static void only_a_program_that_serves_nobody_gets_more_time(void **state)
+{
+    const struct error silent = {.code = "hook-address"}, late = {.code = "hook-timeout"};
+
+    (void)state;
+    assert_true(stall_has_run_out(&silent, 0, 1800));
+    assert_true(stall_has_run_out(&late, 503, 1800));
+    assert_false(stall_has_run_out(&late, 500, 1800));
+    assert_false(stall_has_run_out(&silent, 0, 20)); /* the limit of a user's profile */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_program_is_reported_sooner_if_it_looks_wrong),
         cmocka_unit_test(a_program_may_load_for_a_quarter_of_an_hour),
+        cmocka_unit_test(a_busy_start_is_not_blamed_on_its_port),
+        cmocka_unit_test(only_a_program_that_serves_nobody_gets_more_time),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
