@@ -15,7 +15,8 @@ from hosts import Daemon
 
 DEFAULT_BUILD = "580.95.05"
 RESOURCE = "nvidia.com/gpu"
-SHARES = 128  # so many pods can have the GPU at once, as with time slicing
+SHARES = 128  # so many pods can have a node's only GPU at once, as with time slicing
+MEBIBYTES = 2048  # vLLM fills its GPU, and this one is in the machine's memory
 LIBRARIES = f"/usr/lib/{platform.machine()}-linux-gnu"
 ROOT = "/run/nvidia/driver"
 MODULE = "/run/nvidia/proc"
@@ -43,10 +44,14 @@ def hook(path, *arguments):
 class Driver:
     def __init__(self, node):
         self.node = node
-        self.uuid = f"GPU-fa6e0000-0000-4000-8000-{node.number:012x}"
+        self.count = 1  # of GPUs. Each container sees all of them, so pods have to ask for all.
         self.record = node.directory / "driver-build"
         self.plugin = Daemon(node, "device-plugin")
         self.numa_node = -1  # none; it counts from the next start of the kubelet
+
+    @property
+    def uuids(self):
+        return [f"GPU-fa6e0000-{minor:04x}-4000-8000-{self.node.number:012x}" for minor in range(self.count)]
 
     @property
     def build(self):
@@ -73,8 +78,8 @@ class Driver:
         names = [self.install_library(path) for path in sorted(stand_in.directory().glob("lib*.so.1"))]
         self.write(f"{MODULE}/nvidia/params", "ModifyDeviceFiles: 1\nDeviceFileMode: 438\n")
         self.write(f"{MODULE}/nvidia/version", f"NVRM version: stand-in Kernel Module  {self.build}\n")
-        self.write(f"{MODULE}/nvidia/stand-in",
-                   f"build {self.build}\ncard /dev/nvidia0\ngpu {self.uuid} 143771 0 Fake H200\n")
+        gpus = "".join(f"gpu {uuid} {MEBIBYTES} {minor} Fake H200\n" for minor, uuid in enumerate(self.uuids))
+        self.write(f"{MODULE}/nvidia/stand-in", f"build {self.build}\ncard /dev/nvidia0\n{gpus}")
         self.write("/run/cdi/nvidia.json", json.dumps(self.specification(names), indent=1))
 
     def install_library(self, library):
@@ -88,7 +93,8 @@ class Driver:
     def specification(self, libraries):
         """With the hooks that `nvidia-ctk cdi generate` lists, in their order."""
         toolkit = self.node.programs.path("nvidia-cdi-hook")
-        own = {"deviceNodes": [device_file("/dev/nvidia0")]}
+        files = {uuid: [device_file(f"/dev/nvidia{minor}")] for minor, uuid in enumerate(self.uuids)}
+        files["all"] = [file for file, in files.values()]
         common = {
             "env": ["NVIDIA_VISIBLE_DEVICES=void", f"NVIDIA_CTK_LIBCUDA_DIR={LIBRARIES}",
                     "FAKE_CUDA_CONFIG=/proc/driver/nvidia/stand-in"],
@@ -102,7 +108,7 @@ class Driver:
                       hook(toolkit, "disable-device-node-modification"),
                       hook(toolkit, "update-application-profile")]}
         return {"cdiVersion": "0.5.0", "kind": RESOURCE, "containerEdits": common,
-                "devices": [{"name": name, "containerEdits": own} for name in (self.uuid, "all")]}
+                "devices": [{"name": name, "containerEdits": {"deviceNodes": own}} for name, own in files.items()]}
 
     @property
     def kubelet_socket(self):
@@ -122,5 +128,6 @@ class Driver:
         self.plugin.start(*self.plugin_command())
 
     def plugin_command(self):
-        return [self.node.programs.path("device-plugin"), "-each", self.uuid, "-shares", SHARES,
+        return [self.node.programs.path("device-plugin"), "-each", ",".join(self.uuids),
+                "-shares", SHARES if self.count == 1 else 1,
                 "-variable", "NVIDIA_VISIBLE_DEVICES", "-numa", self.numa_node]

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""examples/vllm/deployment.yaml with the real vLLM, on the processor (tests/engines/cpu)."""
+"""examples/vllm/deployment.yaml with the real vLLM: on the processor (tests/engines/cpu), and its CUDA build on the
+stand-in (tests/engines/cuda)."""
 import contextlib
 import http.client
 import json
@@ -20,23 +21,25 @@ from servers import AGENT_NAMESPACE, NAMESPACE, container_of, spec_of
 
 NAME, PORT = "qwen", 8000
 QUESTION = {"model": NAME, "prompt": "The capital of France is", "max_tokens": 2, "temperature": 0, "logprobs": 3}
+SMALL_LLAMA = "volumes/small-llama"
 LOADING = "Loading weights took"
 START_SECONDS = 600  # for a cold start and a save, while other suites use the processors
 
 
-def example(cluster):
+def example(cluster, build="vllm"):
     """Its Deployment and Service, with what has to differ here. The nodes get the image, and the claims are made."""
-    folder = stores.runtime("vllm")
-    cluster.claim_folder("models", folder / "model", NAMESPACE)
+    folder = stores.runtime(build)
     # In an image, each node would have to unpack it.
-    cluster.claim_folder("vllm", folder, NAMESPACE)
+    cluster.claim_folder(build, folder, NAMESPACE)
     deployment, service = policy.documents(kubectl(cluster, "create", "--dry-run=client", "--output=json", "--filename",
                                                    product.SOURCE / "examples/vllm/deployment.yaml").stdout)
     spec, container = spec_of(deployment), container_of(deployment)
-    container["image"] = cluster.load(server_images.REAL_VLLM)
+    container["image"] = cluster.load(server_images.REAL_VLLM if build == "vllm" else server_images.CUDA_ENGINE)
     container["command"][container["command"].index("/models/Qwen3-0.6B")] = "/models"
-    del container["resources"]["limits"]["nvidia.com/gpu"]
-    spec["volumes"].append({"name": "vllm", "persistentVolumeClaim": {"claimName": "vllm"}})
+    if build == "vllm":
+        cluster.claim_folder("models", folder / "model", NAMESPACE)
+        del container["resources"]["limits"]["nvidia.com/gpu"]
+    spec["volumes"].append({"name": "vllm", "persistentVolumeClaim": {"claimName": build}})
     container["volumeMounts"].append({"name": "vllm", "mountPath": server_images.VLLM_FOLDER, "readOnly": True})
     restricted = servers.deployment(NAME, "")
     spec["securityContext"] = spec_of(restricted)["securityContext"]
@@ -52,12 +55,13 @@ def use_models(cluster, deployment, volume):
 
 
 @contextlib.contextmanager
-def deployed_example(cluster, ranks=1):
-    deployment, service = example(cluster)
-    if ranks > 1:
-        volume = cluster.directory / "volumes/small-llama"
-        small_llama.write(volume, stores.runtime("vllm") / "model")
+def deployed_example(cluster, ranks=1, build="vllm"):
+    deployment, service = example(cluster, build)
+    if ranks > 1 or build != "vllm":
+        volume = cluster.directory / SMALL_LLAMA
+        small_llama.write(volume, stores.runtime(build) / "model")
         use_models(cluster, deployment, volume)
+    if ranks > 1:
         container_of(deployment)["args"] += ["--tensor-parallel-size", str(ranks)]
     try:
         apply(cluster, deployment, service)
@@ -145,16 +149,17 @@ def expect_one_cold_start(cluster, client, pods, length):
     print(f"# Ready after {sorted((round(servers.seconds_until_ready(pod)), state_of(pod)) for pod in pods)}")
 
 
-def expect_copy_on_other_node(bench, ranks):
-    """Returns the completion that both pods give."""
+def expect_copy_on_other_node(bench, ranks, build="vllm"):
+    """Returns the completion that both pods give, and their logs."""
     cluster = bench.cluster
-    with deployed_example(cluster, ranks):
+    with deployed_example(cluster, ranks, build):
         source, = settled(cluster, NAME, START_SECONDS)
         expect_states(cluster, [source], "saved")
         contains(log_of(cluster, source), LOADING)
         contains(log_of(cluster, source), f"world_size={ranks} rank={ranks - 1}")
         contains(log_of(cluster, source).partition("POST /checkpoint/prepare")[2], "POST /checkpoint/restore")
-        contains((servers.process_of(cluster, source, "python3.13") / "environ").read_text(), "VLLM_NO_USAGE_STATS=1")
+        python, = stores.runtime(build).glob("bin/python3.1?")
+        contains((servers.process_of(cluster, source, python.name) / "environ").read_text(), "VLLM_NO_USAGE_STATS=1")
         name = name_of(snapshot_of(cluster, source, state="Ready"))
         expect(f"{name}.v1" in bench.store(NAMESPACE).versions(), "the snapshot in the bucket")
         equal(cluster.list("pvc", AGENT_NAMESPACE), [], "claims for snapshots")
@@ -168,13 +173,22 @@ def expect_copy_on_other_node(bench, ranks):
         expect_states(cluster, [copy], "restored")
         expect(LOADING not in log_of(cluster, copy), "no cold start")
         equal(completion(cluster, copy["status"]["podIP"]), right)
-    return right
+        return right, [log_of(cluster, pod) for pod in (source, copy)]
 
 
 @story
+def test_vllm_cuda(bench):
+    """The example's vLLM, in its CUDA build, is saved with its label, and has the same weights on the other node"""
+    _, (source, copy) = expect_copy_on_other_node(bench, ranks=1, build="cuda-vllm")
+    contains(source, "Graph capturing finished")
+    weights = small_llama.weights_on_device(source)
+    equal([total for _, total in weights], [small_llama.sum_of(bench.cluster.directory / SMALL_LLAMA)], "their sum")
+    equal(small_llama.weights_on_device(copy), weights, "the weights of the copy")
+
+
 def test_vllm_ranks(bench):
     """The example's vLLM is saved with two ranks and its label, and the other node gives the same log-probabilities"""
-    choice, = json.loads(expect_copy_on_other_node(bench, ranks=2))
+    choice, = json.loads(expect_copy_on_other_node(bench, ranks=2)[0])
     expect(len(set(choice["logprobs"]["top_logprobs"][0].values())) > 1, f"weights that matter in {choice}")
 
 
@@ -319,9 +333,9 @@ def test_vllm_cache(bench):
 @by_name  # in the suite engines-long, with a cluster of its own
 def test_vllm_azure(bench):
     """The example's vLLM is saved with its label, and restored on the other node from a container of Azurite"""
-    contains(expect_copy_on_other_node(bench, ranks=1), " Paris.")
+    contains(expect_copy_on_other_node(bench, ranks=1)[0], " Paris.")
     expect(sum(bench.counted(node, "received_bytes", "restore", "prefetch") for node in ("n1", "n2")) > 100 << 20,
            "the snapshot to come from the store")
 
 
-TESTS = [test_vllm_ranks, test_vllm_rollout, test_vllm_model, test_vllm_cache]
+TESTS = [test_vllm_cuda, test_vllm_ranks, test_vllm_rollout, test_vllm_model, test_vllm_cache]

@@ -18,6 +18,7 @@ CUDA_PRELOAD = "localhost/cuda-server:preload"
 LLAMA = "localhost/llama-server:1"
 VLLM = "localhost/like-vllm:1"
 REAL_VLLM = "localhost/vllm:1"
+CUDA_ENGINE = "localhost/vllm:cuda"
 VLLM_FOLDER = "/opt/vllm"
 OWN_LIBRARY = "/opt/own/libown.so"
 LAYER_COUNT = 70
@@ -81,6 +82,14 @@ def real_vllm_recipe():
                          environment=[images.PATH.replace("=", f"={VLLM_FOLDER}/bin:")])
 
 
+def cuda_engine_recipe():
+    """Pods mount a folder such as that of `fetch-test-runtimes cuda-vllm`. Triton asks ldconfig for the driver."""
+    layer = images.tar_of([("usr/bin/env", "/bin/env"), ("sbin", None), ("home", None),
+                           ("sbin/ldconfig", pathlib.Path("/sbin/ldconfig").read_bytes())], {"uid": "1000"})
+    return images.Recipe([images.busybox_layer(), c_library_layer(), layer], ["python3"],
+                         user="1000:1000", environment=[images.PATH.replace("=", f"={VLLM_FOLDER}/bin:")])
+
+
 def llama_recipe():
     folder = pathlib.Path(Programs().fetched("fetch-test-runtimes", "llama-server"))
     files = [(f"opt/llama/{path.relative_to(folder)}", path.read_bytes()) for path in sorted(folder.glob("*/*"))]
@@ -89,7 +98,7 @@ def llama_recipe():
 
 RECIPES = {CUDA: functools.partial(cuda_recipe, "1"), CUDA_NEXT: functools.partial(cuda_recipe, "2"),
            CUDA_LAYERS: layers_recipe, CUDA_PRELOAD: preload_recipe, LLAMA: llama_recipe, VLLM: vllm_recipe,
-           REAL_VLLM: real_vllm_recipe}
+           REAL_VLLM: real_vllm_recipe, CUDA_ENGINE: cuda_engine_recipe}
 
 
 def key():

@@ -15,7 +15,6 @@ from harness import check, contains, equal, program, programs, read, run, small_
 pytestmark = pytest.mark.usefixtures("own_network")
 
 GPU = "gpu GPU-fa6e0000-0000-4000-8000-000000000001 2048 0 Fake H200\n"
-WEIGHTS = r"weights on the device: digest (\w+), sum (\d+)"
 # The build may be below /tmp.
 WITH_TMP = """set -e; case $1 in /tmp/*) mkdir -p "$0${1#/tmp}"; mount --rbind "$1" "$0${1#/tmp}" ;; esac
               mount --rbind "$0" /tmp; shift; exec "$@" """
@@ -32,7 +31,7 @@ class Host:
             (folder / name).mkdir()
         layers = f"lowerdir={stores.runtime(engine)},upperdir={folder}/upper,workdir={folder}/work"
         run("mount", "-t", "overlay", "-o", layers, "none", self.venv)  # Python adds to an installation
-        self.sum = small_llama.write(self.model, self.venv / "model")
+        small_llama.write(self.model, self.venv / "model")
         (folder / "gpus").write_text(GPU)
         variables = {name: value for name, value in os.environ.items() if not name.startswith(("TMP", "XDG_", "PYTHON"))}
         machine.environment = {
@@ -64,8 +63,8 @@ class Host:
         contains(start.line(), *expected)
         before = len(read(start.output))
         start.text()
-        (digest, total), = re.findall(WEIGHTS, read(start.output)[before:])
-        equal(int(total), self.sum, "the sum of the weights on the device")
+        (digest, total), = small_llama.weights_on_device(read(start.output)[before:])
+        equal(total, small_llama.sum_of(self.model), "the sum of the weights on the device")
         start.stop()
         output = read(start.output) + read(start.errors)
         equal(re.findall("the stand-in lacks .*", output), [])

@@ -3,6 +3,7 @@
 import json
 import math
 import random
+import re
 import shutil
 
 WIDTH, INNER_WIDTH, HEADS, LAYERS = 256, 512, 4, 2
@@ -26,7 +27,7 @@ def random_numbers(generator, count):
 
 
 def write(folder, example):
-    """example: the folder of a Llama, whose tokenizer it gets. Returns the sum of the bytes of all weights."""
+    """example: the folder of a Llama, whose tokenizer it gets."""
     shutil.copytree(example, folder, ignore=shutil.ignore_patterns("*.safetensors"), dirs_exist_ok=True)
     config = {**json.loads((example / "config.json").read_text()), "hidden_size": WIDTH,
               "intermediate_size": INNER_WIDTH, "num_attention_heads": HEADS, "num_key_value_heads": HEADS,
@@ -39,4 +40,14 @@ def write(folder, example):
         header[f"model.{name}.weight"] = {"dtype": "BF16", "shape": shape, "data_offsets": [start, len(data)]}
     text = json.dumps(header).encode()
     (folder / "model.safetensors").write_bytes(len(text).to_bytes(8, "little") + text + data)
-    return sum(data)
+
+
+def sum_of(folder):
+    """Of the bytes of all weights."""
+    content = (folder / "model.safetensors").read_bytes()
+    return sum(content[8 + int.from_bytes(content[:8], "little"):])
+
+
+def weights_on_device(output):
+    """What an engine has read back from its GPUs (tests/engines/cuda/sitecustomize.py): the set of digests and sums."""
+    return {(digest, int(total)) for digest, total in re.findall(r"weights on the device: digest (\w+), sum (\d+)", output)}
