@@ -1,37 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """`snapshotctl run --auto` on machines whose GPUs differ, with the stand-in driver."""
 import json
-import shutil
 
 import pytest
-from auto_start import Start, expect_restored, expect_saved, expect_unsaved, running, vllm
+from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, vllm
+from machine_gpus import install, uuids
 
 from harness import contains, equal, read, tree
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
 ENGINE = vllm("--test-gpu", "--test-loading", "loading")
-WITH_MODULE = 'mount --bind "$0" /proc/driver && exec "$@"'
 ANOTHER_PROGRAM = 1  # a process that always exists
-
-
-def uuids(letters):
-    return [f"GPU-{letter * 8}-0000-4000-8000-000000000001" for letter in letters]
-
-
-def install(machine, gpus, *lines):
-    """Gives the machine these GPUs of 1000 MiB, with further lines of fake-cuda.h. Returns the options of a start."""
-    module = machine.folder / "driver/nvidia"
-    shutil.rmtree(module, ignore_errors=True)
-    for minor, uuid in enumerate(gpus):
-        (module / f"gpus/{minor}").mkdir(parents=True)
-        (module / f"gpus/{minor}/information").write_text(f"Model: Fake H200\nGPU UUID: {uuid}\n")
-    (module / "version").write_text("NVRM version: NVIDIA UNIX x86_64 Kernel Module  580.65.06\n")
-    config = machine.folder / "driver.pid"  # the engine reads it, and such files are not compared
-    cards = [f"gpu {uuid} 1000 {minor} Fake H200" for minor, uuid in enumerate(gpus)]
-    config.write_text("".join(f"{line}\n" for line in [*cards, *lines]))
-    machine.environment["FAKE_CUDA_CONFIG"] = str(config)
-    return {"before": ["unshare", "--mount", "sh", "-c", WITH_MODULE, module.parent]}
+SEARCHER = f"""
+import os, socket
+found, variables = open("found").read(), dict(os.environ)
+listener = socket.create_server(("127.0.0.1", {PORT}))
+while True:
+    with listener.accept()[0] as client:
+        client.recv(4096)
+        client.sendall(b"HTTP/1.0 200 OK\\r\\nContent-Length: 0\\r\\n\\r\\n")
+"""
 
 
 def engine_pid(machine):
@@ -111,6 +100,20 @@ def test_flashinfer_uses_no_multicast_on_one_machine(machine, arguments, is_set)
     parts = [part for part in json.loads(history.read_text())["parts"] if part.startswith("the variable VLLM_")]
     equal(sorted(parts), ["the variable VLLM_ALLREDUCE_USE_SYMM_MEM", "the variable VLLM_NO_USAGE_STATS"],
           "vLLM's variables in the id, as in release 0.5.0")
+
+
+def test_a_program_that_searches_once_is_saved_when_it_has_found_a_gpu(machine):
+    (gpu,) = uuids("a")
+    (machine.folder / "server.py").write_text(SEARCHER)
+    (machine.folder / "profile").write_text("{commands: [server.py], findsGpusOnce: {}}")
+    for found, outcome in ("", "has not found the GPU"), ("", "has not found"), ("Fake H200", ", and saved "):
+        (machine.folder / "found").write_text(found)
+        start = Start(machine, ["/usr/bin/python3", "-IS", "server.py"], "--ready", PORT, "--profile",
+                      machine.folder / "profile", "--env", f"CUDA_VISIBLE_DEVICES={gpu}", **install(machine, [gpu]))
+        line = start.line()
+        contains(line, outcome)
+        equal(["backoff" in line, request("/")[0]], [False, 200], line)
+        start.stop()
 
 
 def test_a_program_that_remembers_its_gpus_needs_the_same_ones(machine):

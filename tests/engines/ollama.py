@@ -8,6 +8,7 @@ import tempfile
 
 import pytest
 from auto_start import PORT, Start, request
+from machine_gpus import install, uuids
 
 from harness import SOURCE, check, contains, equal, run, stores
 
@@ -22,7 +23,7 @@ class Ollama:
 
     def __init__(self, machine, home):
         self.machine, self.home, self.start, self.port = machine, home, None, 11434
-        machine.environment = {**os.environ, "PATH": f"{stores.runtime('ollama')}/bin:{os.environ['PATH']}",
+        machine.environment = {**machine.environment, "PATH": f"{stores.runtime('ollama')}/bin:{os.environ['PATH']}",
                                "HOME": str(home)}
         machine.timeout = 300
 
@@ -65,6 +66,19 @@ def test_ollama_needs_no_option(ollama):
     equal(ollama.ask("/api/generate", QUESTION)["response"], " Paris.")
     ollama.call("rm", "small")
     equal([ollama.serve(), ollama.models()], [False, []])
+
+
+@pytest.mark.long(but=["no variable"])
+@pytest.mark.parametrize("variable, is_saved", [
+    ("A=b", False), (f"CUDA_VISIBLE_DEVICES={uuids('a')[0]}", False), ("CUDA_VISIBLE_DEVICES=0,-1", False),
+    ("OLLAMA_LLM_LIBRARY=cuda_v13", False), ("CUDA_VISIBLE_DEVICES=-1", True), ("CUDA_VISIBLE_DEVICES=1", True),
+    ("OLLAMA_LLM_LIBRARY=cpu", True),
+], ids=["no variable", "by id", "by index", "CUDA's library", "hidden", "no such index", "another library"])
+def test_it_is_not_saved_without_a_gpu_that_it_may_use(ollama, variable, is_saved):
+    # This build has no library for CUDA, so its search always fails.
+    start = Start(ollama.machine, ["env", variable, "ollama", "serve"], **install(ollama.machine, uuids("a")))
+    contains(start.line(), ", and saved " if is_saved else "Not saved: ollama has not found the GPU")
+    equal(ollama.models(), [])
 
 
 @pytest.mark.long

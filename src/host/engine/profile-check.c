@@ -275,6 +275,17 @@ static int one_machine_check(const json_t *value, const char *path, struct error
     return members_check(value, rules, path, error);
 }
 
+static int gpu_search_rule_check(const json_t *value, const char *path, struct error *error)
+{
+    static const struct member_rule rules[] = {
+        {.name = "unlessVariables", .check = string_check, .is_list = true},
+        {.name = "except", .check = string_check, .is_list = true},
+        {0},
+    };
+
+    return members_check(value, rules, path, error);
+}
+
 static int unsupported_feature_check(const json_t *value, const char *path, struct error *error)
 {
     static const struct member_rule rules[] = {
@@ -313,6 +324,7 @@ int profile_check(const json_t *profile, struct error *error)
         {.name = "onlyAsCommand", .check = boolean_check},
         {.name = "keepsState", .check = boolean_check},
         {.name = "remembersGpus", .check = boolean_check},
+        {.name = "findsGpusOnce", .check = gpu_search_rule_check},
         {.name = "needsJob", .check = string_check},
         {.name = "variables", .check = variables_check},
         {.name = "oneMachine", .check = one_machine_check},

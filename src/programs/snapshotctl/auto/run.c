@@ -210,8 +210,9 @@ static bool program_has_ended(const struct error *failure)
 /* A failure that has cost no time, or that is the program's own, is no reason to back off. */
 static bool failure_counts(const struct auto_start *start, const struct attempt *attempt)
 {
-    static const char *const excused[] = {"auto-other-source", "interrupted", "auto-connected",
-                                          "file-changed",      "host-memory", NULL};
+    static const char *const excused[] = {
+        "auto-other-source",  "interrupted", "auto-connected", "file-changed", "host-memory",
+        "engine-unsupported", NULL};
     const struct error *failure = &attempt->failure;
     const bool is_excused = program_has_ended(failure) || error_is_one_of(failure, excused);
 

@@ -23,6 +23,7 @@
 #include "host/engine/unsupported.h"
 #include "operations/capture/capture.h"
 #include "operations/hooks/source.h"
+#include "programs/snapshotctl/auto/gpu-search.h"
 #include "programs/snapshotctl/auto/retention.h"
 #include "programs/snapshotctl/auto/stall.h"
 #include "programs/snapshotctl/auto/variables.h"
@@ -77,6 +78,9 @@ static int admit_source(void *context, const json_t *recipe, struct error *error
 
     (void)recipe;
     attempt_send_stage(save->child, ATTEMPT_WARM);
+    r = gpu_search_check(work->request->profile, work->root, error);
+    if (r < 0)
+        return r;
     save->lock = history_open_lock(work->request->invocation->root, work->id);
     /* A start that looks at the lock has it for a moment, too. */
     if (save->lock >= 0 && flock(save->lock, LOCK_EX | LOCK_NB) < 0) {
