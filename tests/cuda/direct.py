@@ -88,6 +88,15 @@ def test_default_on_a_machine_with_a_gpu(setup, sign, options, preloaded):
     equal((done.stdout, done.stderr), (f"{preloaded}\n", ""))
 
 
+@pytest.mark.parametrize("options, value", [
+    (["direct"], "0"), (["direct", "--env", "NCCL_GRAPH_REGISTER=1"], "1"), (["driver"], ""),
+], ids=["with the library", "the user's value", "without it"])
+def test_nccl_registers_no_buffers_of_graphs(setup, options, value):
+    done = run(program("SNAPSHOTCTL"), "--root", setup.folder / "store", "run", "--gpu-memory", *options, "--",
+               "sh", "-c", 'echo "$NCCL_GRAPH_REGISTER"')
+    equal(done.stdout, f"{value}\n")
+
+
 @pytest.mark.long
 def test_user_with_many_pieces(setup):
     # Unless a program has rights, the kernel compares its limit of open files with the number of

@@ -6,7 +6,7 @@ import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, vllm
 from machine_gpus import install, uuids
 
-from harness import contains, equal, read, tree
+from harness import contains, equal, program, read, tree
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -100,6 +100,14 @@ def test_flashinfer_uses_no_multicast_on_one_machine(machine, arguments, is_set)
     parts = [part for part in json.loads(history.read_text())["parts"] if part.startswith("the variable VLLM_")]
     equal(sorted(parts), ["the variable VLLM_ALLREDUCE_USE_SYMM_MEM", "the variable VLLM_NO_USAGE_STATS"],
           "vLLM's variables in the id, as in release 0.5.0")
+
+
+def test_the_transports_of_ucx_are_no_part_of_the_id(machine):
+    source = Start(machine, [program("tests/engines/trtllm-serve"), "tiny", "--port", PORT])
+    contains(source.line(), ", and saved ")
+    contains(read(f"/proc/{engine_pid(machine)}/environ"), "UCX_TLS=tcp,")
+    (history,) = machine.folder.glob("store/.auto/*.json")
+    equal([part for part in json.loads(history.read_text())["parts"] if "UCX" in part], [], "as in release 0.5.0")
 
 
 def test_a_program_that_searches_once_is_saved_when_it_has_found_a_gpu(machine):

@@ -7,6 +7,7 @@
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
 #include "base/basic/secret.h"
+#include "base/basic/text-list.h"
 #include "base/basic/text.h"
 #include "host/engine/unsupported.h"
 #include "host/gpu/driver/driver.h"
@@ -18,8 +19,6 @@
 #include "programs/snapshotctl/engine-choice.h"
 #include "programs/snapshotctl/invocation.h"
 #include "programs/snapshotctl/launch.h"
-
-#define FLASHINFER_BACKEND "VLLM_FLASHINFER_ALLREDUCE_BACKEND"
 
 enum { NOTE_MAXIMUM = 4096 };
 
@@ -158,13 +157,22 @@ static bool wants_gpu_library(const struct invocation *invocation)
             cuda_machine_has_driver());
 }
 
-/* Returns the variables that the command gets, as a new array. They are part of its id, so one that
- * the profile of release 0.5.0 did not add is left out. That release could save vLLM only where it
- * used this backend anyway, or none. */
+/* Whether a profile has added a variable that it did not have in release 0.5.0. That release could
+ * save an engine only where the variable changes nothing. */
+static bool is_newer_default(const struct invocation *invocation, const char *assignment)
+{
+    static const char *const newer[] = {"VLLM_FLASHINFER_ALLREDUCE_BACKEND=trtllm",
+                                        "UCX_TLS=tcp,self,posix,cma,cuda_copy,cuda_ipc", NULL};
+    CLEANUP(free_ptr) char *name = text_format("%.*s", (int)strcspn(assignment, "="), assignment);
+
+    return text_is_one_of(assignment, newer) && !variable_is_set(invocation, name);
+}
+
+/* Returns the variables that the command gets, as a new array. They are part of its id, so newer
+ * defaults are left out. */
 static json_t *list_all_variables(const struct invocation *invocation,
                                   const struct workload_request *request)
 {
-    const bool is_chosen = variable_is_set(invocation, FLASHINFER_BACKEND);
     json_t *all = json_array();
 
     for (char **variable = environ; *variable; variable++)
@@ -172,7 +180,7 @@ static json_t *list_all_variables(const struct invocation *invocation,
     if (request->user)
         workload_user_list_variables(request->user, all);
     for (const char *const *variable = request->environment; *variable; variable++) {
-        if (is_chosen || !text_equal(*variable, FLASHINFER_BACKEND "=trtllm"))
+        if (!is_newer_default(invocation, *variable))
             (void)json_array_append_new(all, json_string_nocheck(*variable));
     }
     return all;

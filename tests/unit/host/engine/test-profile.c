@@ -473,6 +473,24 @@ static void test_infiniband_is_off_only_on_one_machine(void **state)
     }
 }
 
+static void test_ucx_loses_infiniband_only_for_one_rank(void **state)
+{
+    static const char *const cases[][2] = {
+        {"[`trtllm-serve`, `m`, `--max_batch_size`, `8`]", "tcp,self,posix,cma,cuda_copy,cuda_ipc"},
+        {"[`trtllm-llmapi-launch`, `trtllm-serve`, `m`, `--tp_size`, `16`]", ""},
+        {"[`trtllm-serve`, `m`, `--extra_llm_api_options=disaggregated.yaml`]", ""},
+        {"[`trtllm-serve`, `disaggregated_mpi_worker`, `-c`, `servers.yaml`]", ""},
+        {"[`python3`, `-m`, `dynamo.trtllm`]", ""},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        json_auto_t *profile = profile_for(ENGINE_AUTO, NULL, cases[i][0]);
+
+        assert_string_equal(json_member_text(profile_variables(profile), "UCX_TLS"), cases[i][1]);
+    }
+}
+
 static void test_only_local_kv_connectors_are_saved(void **state)
 {
     static const struct {
@@ -677,6 +695,7 @@ int main(void)
         cmocka_unit_test(test_small_profiles_are_valid),
         cmocka_unit_test(test_a_fresh_engine_is_not_put_to_sleep),
         cmocka_unit_test(test_infiniband_is_off_only_on_one_machine),
+        cmocka_unit_test(test_ucx_loses_infiniband_only_for_one_rank),
         cmocka_unit_test(test_only_local_kv_connectors_are_saved),
         cmocka_unit_test(test_a_worker_has_the_variables_of_its_engine),
         cmocka_unit_test(test_a_worker_with_a_connector_is_refused),
