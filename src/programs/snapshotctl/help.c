@@ -36,6 +36,23 @@ char *command_synopsis(const struct command *command)
     return text_format("%s%s", options, operand->name);
 }
 
+/* A long list continues on the next line. */
+static void print_choices(FILE *stream, const char *choices)
+{
+    enum { CHOICES_COLUMNS = 60 };
+    int length = 0;
+
+    (void)fprintf(stream, "  (");
+    for (const char *c = choices; *c; c++) {
+        (void)fputc(*c, stream);
+        if (++length > CHOICES_COLUMNS && *c == '|') {
+            (void)fprintf(stream, "\n%*s", HELP_COLUMN, "");
+            length = 0;
+        }
+    }
+    (void)fputc(')', stream);
+}
+
 static void print_option(FILE *stream, const struct option_definition *option)
 {
     if (option->letter)
@@ -45,7 +62,7 @@ static void print_option(FILE *stream, const struct option_definition *option)
     if (option->value)
         (void)fprintf(stream, " %s", option->value);
     if (option->choices)
-        (void)fprintf(stream, "  (%s)", option->choices);
+        print_choices(stream, option->choices);
     if (option->initial)
         (void)fprintf(stream, "  [%s]", option->initial);
     (void)fputc('\n', stream);
