@@ -312,7 +312,8 @@ def test_job_of_a_worker_with_a_connector(setup):
     pod = Labelled(setup, KV='{"kv_connector":"NixlConnector"}')
     pod.json["metadata"]["labels"] = {}
     pod.spec["command"] = ["sh", "/data/start.sh"]
-    (pod.data / "start.sh").write_text('cd /data && python3 -m dynamo.vllm --kv-transfer-config "$KV"')
+    (pod.data / "start.sh").write_text('cd /data; trap exit TERM\n'
+                                       'python3 -m dynamo.vllm --kv-transfer-config "$KV" & wait')
     (pod.data / "dynamo").mkdir()
     (pod.data / "dynamo/vllm.py").write_text("import time; print('loaded', flush=True); time.sleep(1000)")
     with pod:

@@ -15,7 +15,7 @@ def read_profile(path: pathlib.Path) -> dict[str, Any]:
     """Its own rules add to those of a wrapped engine. Its other members replace, and null removes."""
     own = json.loads(path.read_text(encoding="utf-8"))
     engine = read_profile(path.with_name(f"{own.pop('wraps')}.json")) if "wraps" in own else {}
-    profile = {"name": path.stem, **{key: engine[key] for key in WRAPPED_MEMBERS if key in engine}, **own}
+    profile: dict[str, Any] = {"name": path.stem, **{key: engine.get(key) for key in WRAPPED_MEMBERS}, **own}
     profile["unsupported"] = engine.get("unsupported", []) + own.get("unsupported", []) or None
     return {key: value for key, value in profile.items() if value is not None}
 

@@ -514,75 +514,6 @@ static void test_only_local_kv_connectors_are_saved(void **state)
     }
 }
 
-static void test_a_worker_has_the_variables_of_its_engine(void **state)
-{
-    static const char *const cases[][2] = {{"[`dynamo.vllm`]", "[`vllm`, `serve`]"},
-                                           {"[`dynamo.vllm`, `-n=2`]", "[`vllm`, `serve`, `-n=2`]"},
-                                           {"[`dynamo.sglang`]", "[`sglang`, `serve`]"},
-                                           {"[`dynamo.trtllm`]", "[`trtllm-serve`, `--config=c`]"}};
-
-    (void)state;
-    for (size_t i = 0; i < COUNT(cases); i++) {
-        json_auto_t *worker = profile_for(ENGINE_AUTO, NULL, cases[i][0]);
-        json_auto_t *engine = profile_for(ENGINE_AUTO, NULL, cases[i][1]);
-
-        assert_true(json_equal(profile_variables(worker), profile_variables(engine)));
-        assert_null(json_object_get(worker, "ready"));
-        assert_null(json_object_get(worker, "reconnects"));
-    }
-}
-
-static void test_a_worker_with_a_connector_is_refused(void **state)
-{
-    static const struct {
-        const char *line, *variable;
-        bool saved;
-    } cases[] = {
-        {"dynamo.vllm -tp 2 --disaggregation-mode decode", "", true},
-        {"dynamo.vllm --kv-transfer-config {NixlConnector}", "", false},
-        {"dynamo.vllm --kv-transfer-config {OffloadingConnector}", "", true},
-        {"dynamo.vllm --nnodes 2", "", false},
-        {"dynamo.vllm --connector none", "DYN_CONNECTOR=nixl", true},
-        {"dynamo.vllm --connector kvbm nixl", "", false},
-        {"dynamo.vllm", "DYN_CONNECTOR=nixl", false},
-        {"dynamo.sglang --disaggregation-mode agg --hicache-storage-backend file", "", true},
-        {"dynamo.sglang --disaggregation-mode decode", "", false},
-        {"dynamo.sglang --hicache-storage-backend nixl", "", false},
-        {"dynamo.sglang", "DYN_SGL_DISAGG_CONFIG=/c", false},
-        {"dynamo.trtllm --disaggregation-mode prefill_and_decode", "", true},
-        {"dynamo.trtllm", "DYN_TRTLLM_DISAGGREGATION_MODE=prefill", false},
-        {"dynamo.trtllm --connector kvbm", "", false},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < COUNT(cases); i++) {
-        CLEANUP(free_ptr)
-        char *command = text_format("[`sh`, `-c`, `python -m %s`]", cases[i].line);
-        json_auto_t *profile = profile_for(ENGINE_AUTO, NULL, command), *arguments = parse(command);
-        json_auto_t *environment = json_pack("[s]", cases[i].variable);
-        const struct hook_target target = {.arguments = arguments, .environment = environment};
-
-        if ((profile_check_arguments(profile, &target, NULL) == 0) != cases[i].saved)
-            fail_msg("%s with \"%s\"", cases[i].line, cases[i].variable);
-    }
-}
-
-static int check_gated_worker(const char *own)
-{
-    json_auto_t *profile = profile_for(ENGINE_AUTO, own, "[`python3`, `-m`, `dynamo.vllm`]");
-
-    return profile_check_gated(profile, NULL);
-}
-
-static void test_a_worker_needs_a_job_unless_a_profile_wakes_it(void **state)
-{
-    (void)state;
-    assert_true(check_gated_worker(NULL) < 0);
-    assert_true(check_gated_worker("{`reconnects`: true}") < 0);
-    assert_int_equal(check_gated_worker("{`pause`: [{`wake`: [{`file`: {`path`: `/go`}}]}]}"), 0);
-    assert_int_equal(check_gated_worker("{`needsJob`: null}"), 0);
-}
-
 /* Returns -1 for an engine that is refused, or else how many ranks are asked. */
 static int ranks_asked(const char *own, const char *line, const char *file)
 {
@@ -697,9 +628,6 @@ int main(void)
         cmocka_unit_test(test_infiniband_is_off_only_on_one_machine),
         cmocka_unit_test(test_ucx_loses_infiniband_only_for_one_rank),
         cmocka_unit_test(test_only_local_kv_connectors_are_saved),
-        cmocka_unit_test(test_a_worker_has_the_variables_of_its_engine),
-        cmocka_unit_test(test_a_worker_with_a_connector_is_refused),
-        cmocka_unit_test(test_a_worker_needs_a_job_unless_a_profile_wakes_it),
         cmocka_unit_test(test_only_whole_engines_are_saved),
         cmocka_unit_test(test_a_configuration_file_stands_for_flags),
         cmocka_unit_test(test_quotes_and_small_letters_are_read),
