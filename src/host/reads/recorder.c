@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <malloc.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/fanotify.h>
@@ -152,8 +153,10 @@ static void end_start_record(struct recorder *recorder)
             !json_object_get(entry, "unopened"))
             (void)json_array_append(kept, entry);
     }
-    read_record_inherit(&recorder->record, kept);
-    recorder->record.is_full |= !files;
+    if (!files || json_array_size(kept) > READ_LASTING_FILES_MAXIMUM)
+        recorder->record.is_full = true;
+    else
+        read_record_inherit(&recorder->record, kept);
     start_record_free(STEAL_PTR(recorder->start));
     close_fd(&recorder->start_session);
 }
@@ -210,8 +213,10 @@ static void record_until_end(struct recorder *recorder, int socket)
             recorder->start_session = accept4(recorder->start_listener, NULL, NULL, SOCK_CLOEXEC);
             close_fd(&recorder->start_listener);
         }
-        if (waits[5].revents)
+        if (waits[5].revents) {
             end_start_record(recorder);
+            (void)malloc_trim(0); /* this process stays beside the workload */
+        }
     }
 }
 
