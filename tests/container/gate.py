@@ -364,6 +364,27 @@ def test_changed_file(setup):
         equal((operation.result().get("code"), pod.state()["born"]), (None, pod.name))
 
 
+@pytest.mark.long
+def test_temporary_volume(setup):
+    """Other names in a temporary folder on a volume don't count, and a folder that the start ensures comes back"""
+    def with_names(*names):
+        pod = Labelled(setup, ["sh", "-c", 'ls $TMPDIR; mkdir -p $TMPDIR/user/kernels; exec "$@"', "sh", *ENGINE],
+                       TMPDIR="/data/tmp")
+        for name in "", *names:
+            (pod.data / "tmp" / name).mkdir()
+            os.chown(pod.data / "tmp" / name, 1000, 1000)
+        return pod
+
+    with with_names("old", "user", "user/kernels") as source:
+        operation = source.order(SOURCE)
+        source.await_start()
+        equal(operation.result().get("code"), None)
+    with with_names("new") as pod:
+        result = pod.order(RESTORE, source.name).result()
+        equal(result.get("code"), None, str(result))
+        equal((pod.data / "tmp/user/kernels").stat().st_uid, 1000)
+
+
 def test_wrong_copy(setup, snapshot):
     """A copy that fails its canary is ended, and the same container starts cold"""
     with Labelled(setup) as pod:
