@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The flag with the engines' CUDA builds (cuda/), on the stand-ins for NVIDIA's libraries. No kernel runs, so all
 answers are the same, and the engines print what they read back from the device instead."""
+import json
 import os
 import pathlib
 import re
@@ -9,12 +10,12 @@ import tempfile
 
 import pytest
 from auto_start import PORT, Start
+from machine_gpus import install, uuids
 
 from harness import check, contains, equal, program, programs, read, run, small_llama, stores
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
-GPU = "gpu GPU-fa6e0000-0000-4000-8000-000000000001 2048 0 Fake H200\n"
 # The build may be below /tmp.
 WITH_TMP = """set -e; case $1 in /tmp/*) mkdir -p "$0${1#/tmp}"; mount --rbind "$1" "$0${1#/tmp}" ;; esac
               mount --rbind "$0" /tmp; shift; exec "$@" """
@@ -26,19 +27,21 @@ class Host:
     def __init__(self, machine, folder, engine, bucket):
         self.machine, self.folder = machine, folder
         self.tmp, self.home, self.venv, self.model = (folder / name for name in ("tmp", "home", "venv", "model"))
+        self.root = str(self.home / "stasis")
         self.replace()
         for name in "venv", "upper", "work":
             (folder / name).mkdir()
         layers = f"lowerdir={stores.runtime(engine)},upperdir={folder}/upper,workdir={folder}/work"
         run("mount", "-t", "overlay", "-o", layers, "none", self.venv)  # Python adds to an installation
         small_llama.write(self.model, self.venv / "model")
-        (folder / "gpus").write_text(GPU)
         variables = {name: value for name, value in os.environ.items() if not name.startswith(("TMP", "XDG_", "PYTHON"))}
         machine.environment = {
             **variables, **bucket.environment, "STASIS_STORE": bucket.url, "HOME": str(self.home),
             "PATH": f"{self.venv}/bin:{os.environ['PATH']}", "LD_LIBRARY_PATH": program("tests/lib/fake-cuda"),
-            "FAKE_CUDA_CONFIG": str(folder / "gpus"), "HF_HUB_OFFLINE": "1"}
+            "HF_HUB_OFFLINE": "1", "STASIS_ROOT": self.root}
         machine.timeout = 1500
+        self.with_gpu = install(machine, uuids("a"), mebibytes=2048)["before"]
+        machine.environment["FAKE_CUDA_CONFIG"] = shutil.copy(machine.environment["FAKE_CUDA_CONFIG"], folder)  # not in /tmp
 
     def empty_tmp(self):
         shutil.rmtree(self.tmp, ignore_errors=True)
@@ -57,8 +60,8 @@ class Host:
 
     def serve(self, command, *expected):
         """Starts with the flag, asks once, and stops. Returns the digest of the weights, and the output."""
-        start = Start(self.machine, command, cwd=self.home, variables={"STASIS_ROOT": str(self.home / "stasis")},
-                      before=["unshare", "--mount", "sh", "-c", WITH_TMP, self.tmp, programs.build.resolve()])
+        start = Start(self.machine, command, cwd=self.home, variables={"STASIS_ROOT": self.root},
+                      before=[*self.with_gpu, "sh", "-c", WITH_TMP, self.tmp, programs.build.resolve()])
         print(start.line())
         contains(start.line(), *expected)
         before = len(read(start.output))
@@ -70,9 +73,13 @@ class Host:
         equal(re.findall("the stand-in lacks .*", output), [])
         return digest, output
 
+    def ask(self, *arguments):
+        return json.loads(run(program("src/programs/snapshotctl/snapshotctl"), "--json", *arguments,
+                              env=self.machine.environment).stdout)
+
     def memory_paths(self):
-        snapshot, = self.machine.must("list")["snapshots"]
-        return [process["memory_path"] for process in self.machine.must("inspect", snapshot["id"])["cuda"]["processes"]]
+        snapshot, = self.ask("list")["snapshots"]
+        return [process["memory_path"] for process in self.ask("inspect", snapshot["id"])["cuda"]["processes"]]
 
 
 @pytest.fixture(name="host")

@@ -9,8 +9,8 @@ def uuids(letters):
     return [f"GPU-{letter * 8}-0000-4000-8000-000000000001" for letter in letters]
 
 
-def install(machine, gpus, *lines):
-    """Gives the machine these GPUs of 1000 MiB, with further lines of fake-cuda.h. Returns the options of a start."""
+def install(machine, gpus, *lines, mebibytes=1000):
+    """Gives the machine these GPUs, with further lines of fake-cuda.h. Returns the options of a start."""
     module = machine.folder / "driver/nvidia"
     shutil.rmtree(module, ignore_errors=True)
     for minor, uuid in enumerate(gpus):
@@ -18,7 +18,7 @@ def install(machine, gpus, *lines):
         (module / f"gpus/{minor}/information").write_text(f"Model: Fake H200\nGPU UUID: {uuid}\n")
     (module / "version").write_text("NVRM version: NVIDIA UNIX x86_64 Kernel Module  580.65.06\n")
     config = machine.folder / "driver.pid"  # the engine reads it, and such files are not compared
-    cards = [f"gpu {uuid} 1000 {minor} Fake H200" for minor, uuid in enumerate(gpus)]
+    cards = [f"gpu {uuid} {mebibytes} {minor} Fake H200" for minor, uuid in enumerate(gpus)]
     config.write_text("".join(f"{line}\n" for line in [*cards, *lines]))
     machine.environment["FAKE_CUDA_CONFIG"] = str(config)
     return {"before": ["unshare", "--mount", "sh", "-c", WITH_MODULE, module.parent]}
