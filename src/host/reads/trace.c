@@ -297,7 +297,7 @@ static bool relieve_ring(struct trace *trace, struct backlog *backlog)
 
 bool trace_read(struct trace *trace, trace_handler *handle, void *context)
 {
-    CLEANUP(backlog_done) struct backlog backlog = {0};
+    struct backlog backlog = {0};
     const unsigned long end = read_produced_bytes(trace);
     unsigned long *consumed = trace->consumer;
 
@@ -314,5 +314,6 @@ bool trace_read(struct trace *trace, trace_handler *handle, void *context)
         else if ((part->handled += count_event_bytes(length)) == part->bytes)
             remove_first_part(&backlog);
     }
+    backlog_done(&backlog);
     return !has_lost_events(trace);
 }
