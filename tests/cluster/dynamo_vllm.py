@@ -76,7 +76,7 @@ def create_checkpoint(cluster, name, ranks, *arguments):
 def create_graph(cluster, name, ranks):
     """The guide's graph, with a frontend."""
     graph = parse(cluster, dynamo_guide.REFERRING)
-    graph["metadata"]["name"] = name
+    graph["metadata"] = {"name": name}
     etcd = cluster.get("pod", "etcd", NAMESPACE)["status"]["podIP"]
     graph["spec"]["envs"] = [{"name": "ETCD_ENDPOINTS", "value": f"http://{etcd}:2379"},
                              {"name": "DYN_EVENT_PLANE", "value": "zmq"}]

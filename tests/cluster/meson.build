@@ -19,6 +19,8 @@ test('cluster/vllm-azure', python, args: [harness_program, files('one_label.py')
   env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
 test('cluster/guides', python, args: [harness_program, files('guides.py'), images],
   env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
+test('cluster/dynamo_vllm', python, args: [harness_program, files('dynamo_vllm.py'), images],
+  env: cluster_environment, suite: 'engines-long', protocol: 'tap', timeout: 3600)
 # Alone: with a third of a processor, the emulated kubelet leaves none for pods.
 test('cluster/ordinary_node', python, args: [harness_program, files('ordinary_node.py'), images],
   env: cluster_environment, suite: 'cluster-long', protocol: 'tap', timeout: 7200, is_parallel: false)

@@ -43,6 +43,12 @@ class Host:
         self.with_gpu = install(machine, uuids("a"), mebibytes=2048)["before"]
         machine.environment["FAKE_CUDA_CONFIG"] = shutil.copy(machine.environment["FAKE_CUDA_CONFIG"], folder)  # not in /tmp
 
+    def add_toolkit(self):
+        """The nvcc of the wheels, as the engines' images have one."""
+        toolkit = self.venv / "lib/python3.12/site-packages/nvidia/cu13"
+        libraries = f"{toolkit}/lib:{program('tests/lib/fake-cuda')}"
+        self.machine.environment |= {"CUDA_HOME": str(toolkit), "LIBRARY_PATH": libraries, "LD_LIBRARY_PATH": libraries}
+
     def empty_tmp(self):
         shutil.rmtree(self.tmp, ignore_errors=True)
         self.tmp.mkdir()
@@ -97,13 +103,7 @@ def with_engine(name):
     return pytest.mark.parametrize("host", [name], indirect=True, ids=[name])
 
 
-@with_engine("cuda-vllm")
-def test_the_stock_command_is_restored_whatever_tmp_and_the_caches_have(host):
-    command = ["vllm", "serve", host.model, "--enable-sleep-mode", "--port", PORT]
-    weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
-    contains(output, "torch.compile", "Graph capturing finished", "POST /checkpoint/prepare")
-    equal(set(host.memory_paths()), {"direct"})
-
+def expect_restores(host, command, weights):
     host.leave_files_in_tmp("one")
     equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights, with files of others in /tmp")
 
@@ -115,21 +115,33 @@ def test_the_stock_command_is_restored_whatever_tmp_and_the_caches_have(host):
     equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights on a new machine")
 
 
+@with_engine("cuda-vllm")
+def test_the_stock_command_is_restored_whatever_tmp_and_the_caches_have(host):
+    command = ["vllm", "serve", host.model, "--enable-sleep-mode", "--port", PORT]
+    weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
+    contains(output, "torch.compile", "Graph capturing finished", "POST /checkpoint/prepare")
+    equal(set(host.memory_paths()), {"direct"})
+    expect_restores(host, command, weights)
+
+
 @pytest.mark.long
 @with_engine("cuda-vllm")
 def test_a_start_that_compiles_with_nvcc(host):
-    toolkit = host.venv / "lib/python3.12/site-packages/nvidia/cu13"
-    host.machine.environment |= {"CUDA_HOME": str(toolkit), "LIBRARY_PATH": f"{toolkit}/lib:{host.folder}/driver"}
-    (host.folder / "driver").mkdir()
-    (host.folder / "driver/libcuda.so").symlink_to(program("tests/lib/fake-cuda/libcuda.so.1"))
+    host.add_toolkit()
     command = ["vllm", "serve", host.model, "--enable-sleep-mode", "--enforce-eager", "--port", PORT]
     weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
     contains(output, "Using FlashInfer for top-p & top-k sampling")
-    check(any(host.home.glob(".cache/flashinfer/**/sampling*.so")), "expected the sampler that nvcc has compiled")
+    check(any(host.home.glob(".cache/flashinfer/**/*sampling*.so")), "expected the sampler that nvcc has compiled")
+    expect_restores(host, command, weights)
 
-    host.leave_files_in_tmp("one")
-    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights, with files of others in /tmp")
 
-    host.replace()
-    host.leave_files_in_tmp("two")
-    equal(host.serve(command, "restored auto-", "@1 ")[0], weights, "the weights on a new machine")
+@pytest.mark.long
+@with_engine("cuda-sglang")
+def test_sglang(host):
+    host.add_toolkit()
+    command = ["sglang", "serve", "--model-path", host.model, "--enable-memory-saver", "--port", PORT,
+               "--mem-fraction-static", "0.5"]  # its default needs a larger GPU
+    weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
+    contains(output, "POST /release_memory_occupation")
+    equal(set(host.memory_paths()), {"direct"})
+    expect_restores(host, command, weights)
