@@ -21,7 +21,7 @@ import store_bench
 import webhook
 from api import wait_until
 from harness import contains, equal
-from labelled import apply, expect_states, kubectl, name_of, report_of, scale, settled, snapshot_of, with_label
+from labelled import apply, expect_states, kubectl, name_of, scale, settled, snapshot_of, with_label
 from report import story
 from servers import NAMESPACE
 
@@ -54,9 +54,7 @@ def test_upgrade(bench):
     # in a store of its own: there, the mark that it is writing stays, and delays the removal of packs.
     bench = store_bench.Bench(cluster, bench.kind, bench.server)
     bench.prefix += "-upgrade"
-    # On these nodes, agents up to 0.5.0 find the changed files of containers only with runtime.storageDir.
-    bench.install(features={"auto": {"enabled": True}, "operator": {"enabled": True}, "daemonset": {},
-                            "runtime": {"storageDir": "/var/lib/containerd"}}, chart=old.chart,
+    bench.install(features={"auto": {"enabled": True}, "operator": {"enabled": True}, "daemonset": {}}, chart=old.chart,
                   variables={"TEST_CLUSTER": cluster.title, "STASIS_FAULT": "capture-published:stop"})
     wait_until(lambda: webhook.is_prepared(cluster), "the webhook of the release")
     apply(cluster, with_label(server(cluster, "before", "n1")))
@@ -88,24 +86,16 @@ def test_upgrade(bench):
     equal((reasons.count("CheckpointStarted"), "CheckpointFailed" in reasons), (1, False), f"one attempt in {reasons}")
     snapshot_of(cluster, saved, state="Ready", saves=1)
     equal({name_of(pod): servers.ask(cluster, pod) for pod in settled(cluster, "before")}, answers, "pods from before")
-    # The new agents have the variables of the old ones, and would halt the saves that follow.
-    agent_faults.halt_operations(cluster, bench.agents, None)
     # One pod is prepared as the release did that, and the other one by today's webhook.
-    later = scale(cluster, "during", 2)
+    copies = scale(cluster, "during", 2)
     stock = with_label(server(cluster, "before", "n2"))
     stock["metadata"]["name"] = stock["spec"]["selector"]["matchLabels"]["app"] = "after"
     stock["spec"]["template"]["metadata"]["labels"]["app"] = "after"
     apply(cluster, stock)
-    later += settled(cluster, "after")
-    # The snapshots of the release have no complete record of their starts, so each is replaced once.
-    for name, pod in zip(("during", "after"), later):
-        expect_states(cluster, [pod], "saved" if release.is_in_history() else "restored")
-        if release.is_in_history():
-            contains(str(report_of(pod)), "reads-unknown")
-        snapshot_of(cluster, pod, state="Ready")
-        answer = servers.ask(cluster, pod)
-        scale(cluster, name, 0)
-        equal(servers.ask(cluster, *scale(cluster, name, 1)), {**answer, "restored": True})
+    copies += settled(cluster, "after")
+    expect_states(cluster, copies, "restored", "restored")
+    for copy, original in zip(copies, (saved, source)):
+        equal(servers.ask(cluster, copy), {**servers.ask(cluster, original), "restored": True})
     equal(cluster.get("dckpt", "before", other)["status"], status, "the DynamoCheckpoint")
     shapes.apply(cluster, other, shapes.pod("after", "control", status["checkpointID"], command=shapes.WAITING))
     restores.expect_restored(cluster, "after", model, namespace=other)
