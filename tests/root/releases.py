@@ -27,10 +27,12 @@ pytestmark = needs_root
 ROOT = DIRECTORY / "root"
 # What a record has of processes that existed only on the machine of the release.
 IDENTITIES = ("keeper", "keeper_start", "root", "root_start", "main", "main_start", "pid", "start")
+WITHOUT_COMPLETE_RECORD = "2d716dc9"  # the flag of 0.5.0 has recorded only the files that were read
 
 
-def archives(name):
-    found = sorted(FIXTURES.glob(f"release-*/{name}.tar.xz"))
+def archives(name, only="*", but=None):
+    found = sorted(path for path in FIXTURES.glob(f"release-{only}/{name}.tar.xz")
+                   if path.parent.name != f"release-{but}")
     assert found, name
     return pytest.mark.parametrize("archive", found, ids=lambda path: path.parent.name)
 
@@ -215,7 +217,22 @@ def test_snapshot_of_the_flag_restores_with_new_seeds(product, archive, own_netw
              f"{DIRECTORY}/settings has changed since the workload read it", "code: file-changed")
 
 
-@archives("flag")
+@archives("flag", but=WITHOUT_COMPLETE_RECORD)
+def test_flag_compares_the_record_of_a_start(product, archive, own_network):
+    name = unpack_flag(archive)
+    with start_with_flag(product.program) as line:
+        contains(skip_without_criu(line), f"restored {name}@1 in ")
+        equal(ask_server()["start"], load(DIRECTORY / "answer.json")["start"])
+    (DIRECTORY / "settings").write_text("of the SOURCE")
+    contains(product.start("restore", name, "--detach").stderr, f"{DIRECTORY}/settings has changed",
+             "code: file-changed")
+    (DIRECTORY / "settings").write_text("of the source")
+    (DIRECTORY / "plugins/second").touch()
+    with start_with_flag(product.program) as line:
+        contains(line, f"{DIRECTORY}/plugins/second is new [file-changed]", f"and saved {name}@2 ")
+
+
+@archives("flag", only=WITHOUT_COMPLETE_RECORD)
 def test_flag_replaces_a_snapshot_without_a_complete_record(product, archive, own_network):
     name = unpack_flag(archive)
     with start_with_flag(product.program) as line:
