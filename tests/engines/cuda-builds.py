@@ -16,6 +16,7 @@ from harness import check, contains, equal, program, programs, read, run, small_
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
+SITE = "lib/python3.12/site-packages"
 # The build may be below /tmp.
 WITH_TMP = """set -e; case $1 in /tmp/*) mkdir -p "$0${1#/tmp}"; mount --rbind "$1" "$0${1#/tmp}" ;; esac
               mount --rbind "$0" /tmp; shift; exec "$@" """
@@ -45,7 +46,7 @@ class Host:
 
     def add_toolkit(self):
         """The nvcc of the wheels, as the engines' images have one."""
-        toolkit = self.venv / "lib/python3.12/site-packages/nvidia/cu13"
+        toolkit = self.venv / SITE / "nvidia/cu13"
         libraries = f"{toolkit}/lib:{program('tests/lib/fake-cuda')}"
         self.machine.environment |= {"CUDA_HOME": str(toolkit), "LIBRARY_PATH": libraries, "LD_LIBRARY_PATH": libraries}
 
@@ -68,7 +69,7 @@ class Host:
         """Starts with the flag, asks once, and stops. Returns the digest of the weights, and the output."""
         start = Start(self.machine, command, cwd=self.home, variables={"STASIS_ROOT": self.root},
                       before=[*self.with_gpu, "sh", "-c", WITH_TMP, self.tmp, programs.build.resolve()])
-        print(start.line())
+        print(start.line(), read(start.output)[-2000:], read(start.errors)[-4000:], sep="\n")
         contains(start.line(), *expected)
         before = len(read(start.output))
         start.text()
@@ -124,6 +125,16 @@ def test_the_stock_command_is_restored_whatever_tmp_and_the_caches_have(host):
     expect_restores(host, command, weights)
 
 
+def test_clang_tidy_finds_nothing_in_the_stand_in():
+    # tools/lint can't check these files, because they need the headers of the wheels.
+    if not shutil.which("clang-tidy-14"):
+        pytest.skip("clang-tidy 14 is not here")
+    include = stores.runtime("cuda-vllm") / SITE / "nvidia/cu13/include"
+    sources = sorted((programs.SOURCE / "tests/lib/fake-cuda-runtime").glob("*.c"))
+    run("clang-tidy-14", "--quiet", "--warnings-as-errors=*", *sources, "--", "-isystem", include, "-DNCCL_VERSION=1",
+        timeout=600)
+
+
 @pytest.mark.long
 @with_engine("cuda-vllm")
 def test_a_start_that_compiles_with_nvcc(host):
@@ -139,8 +150,9 @@ def test_a_start_that_compiles_with_nvcc(host):
 @with_engine("cuda-sglang")
 def test_sglang(host):
     host.add_toolkit()
+    # The defaults need a larger GPU, and NVIDIA's own runtime for the graphs of a prefill.
     command = ["sglang", "serve", "--model-path", host.model, "--enable-memory-saver", "--port", PORT,
-               "--mem-fraction-static", "0.5"]  # its default needs a larger GPU
+               "--mem-fraction-static", "0.2", "--cuda-graph-backend-prefill", "disabled"]
     weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
     contains(output, "POST /release_memory_occupation")
     equal(set(host.memory_paths()), {"direct"})

@@ -22,7 +22,7 @@ def call_before(owner, name, action):
 
 
 def print_weights(model):
-    """No answer depends on the weights, so each request reads them back from the device."""
+    """No answer depends on the weights, so each request reads them back from the device, and so does a start."""
     digest, total = hashlib.sha256(), 0
     for parameter in model.parameters():
         assert parameter.is_cuda
@@ -40,6 +40,12 @@ def change_triton(module):
     call_before(module.CodeGenerator, "visit_FunctionDef", empty)
 
 
+def change_cute(module):
+    """CuTe DSL compiles its kernels, but it would launch them with NVIDIA's runtime, which is linked into it."""
+    for kind in module.TVMFFIJitCompiledFunction, module.TVMFFIJitCompiledFunctionWithKwargs:
+        kind.__call__ = lambda *_, **__: None
+
+
 def change_vllm_output(module):
     """A kernel counts the new tokens of each request. With none, no request would end."""
     call_before(module.AsyncOutput, "get_output", lambda output: output.num_sampled_tokens_np.fill(1))
@@ -50,6 +56,7 @@ def change_vllm_worker(module):
         if work.scheduled_new_reqs:
             print_weights(worker.get_model())
 
+    call_before(module.Worker, "compile_or_warm_up_model", lambda worker: print_weights(worker.get_model()))
     call_before(module.Worker, "execute_model", step)
 
 
@@ -62,6 +69,7 @@ def change_sglang_runner(module):
 
 
 CHANGES = {"triton.compiler.code_generator": change_triton,
+           "cutlass.cutlass_dsl.tvm_ffi_provider": change_cute,
            "vllm.v1.worker.gpu.async_utils": change_vllm_output,
            "vllm.v1.worker.gpu_worker": change_vllm_worker,
            "sglang.srt.model_executor.model_runner": change_sglang_runner}

@@ -7,18 +7,14 @@ A function that the C files lack becomes a stub if a wheel is linked with it. Th
 Any other one prints its name and fails, so that a new version of an engine shows what is missing.
 """
 import dataclasses
-import json
 import pathlib
 import re
-import shlex
 import subprocess
 import sys
+import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-COMPILE = ["cc", "-std=gnu17", "-O1", "-fPIC", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror"]
-STUB = """__attribute__((weak)) int {name}(void) {{ {body} }}
-"""
-FAILURE = 'static int calls; if (!calls++) fputs("the stand-in lacks {name}\\n", stderr); return {error};'
+COMPILE = ["cc", "-std=gnu17", "-O1", "-shared", "-fPIC", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror"]
 
 
 @dataclasses.dataclass
@@ -38,7 +34,7 @@ LIBRARIES = [
     Library("libcublas.so.13", "cublas(?!Lt)", ("cublas.c",), "cublas"),
     Library("libcublasLt.so.13", "cublasLt", ("cublas.c",), "cublas"),
     Library("libnccl.so.2", "nccl[A-Z]", ("nccl.c",),
-            "nccl(All|Reduce|Broadcast|Bcast|Send|Recv|Group|Comm(Abort|Finalize|Suspend|Resume|Register|Deregister))", 5),
+            "nccl(All|Reduce|Broadcast|Bcast|Send|Recv|Group|Comm(Abort|Finalize|Suspend|Resume|(De)?[Rr]egister))", 5),
     Library("libcudnn.so.9", "cudnn[A-Z]"),
     Library("libcufft.so.12", "cufft[A-Z]"),
     Library("libcufile.so.0", "cuFile"),
@@ -67,40 +63,34 @@ def undefined_symbols(site):
     return {name: version for name, _, version in (line.partition("@") for line in sorted(listed.split()))}
 
 
-def link(library, symbols, include, objects, folder):
-    names = {name for name in symbols if re.match(library.prefix, name)}
-    version = "NVSHMEM" if "NVSHMEM" in map(symbols.get, names) else library.name
-    if library.header:
-        declarations = output_of("cc", "-E", "-P", f"-I{include}", include / library.header)
-        names |= set(re.findall(r"\bcudaError_t\s+(cuda\w+)\s*\(", declarations))
-    stubs, script = folder / f"{library.name}.c", folder / f"{library.name}.map"
-    stubs.write_text("#include <stdio.h>\n" + "".join(
-        STUB.format(name=name, body="return 0;" if re.match(library.succeeding, name) else
-                    FAILURE.format(name=name, error=library.error)) for name in sorted(names)))
-    script.write_text(f"{version} {{ global: cu*; __cuda*; nccl*; nvshmem*; local: *; }};\n")
-    output_of("cc", "-shared", "-fPIC", f"-Wl,-Bsymbolic,-soname,{library.name},--version-script={script}", "-o",
-              folder / library.name, stubs, *(objects[name] for name in library.sources))
-    stubs.unlink()
-    script.unlink()
+def stub_of(library, name):
+    failure = f'static int calls; if (!calls++) fputs("the stand-in lacks {name}\\n", stderr); return {library.error};'
+    body = "return 0;" if re.match(library.succeeding, name) else failure
+    return f"__attribute__((weak)) int {name}(void) {{ {body} }}\n"
+
+
+def link(library, names, version, options, folder):
+    with tempfile.TemporaryDirectory() as work:
+        stubs, script = pathlib.Path(work, "stubs.c"), pathlib.Path(work, "versions")
+        stubs.write_text("#include <stdio.h>\n" + "".join(stub_of(library, name) for name in sorted(names)))
+        script.write_text(f"{version} {{ global: cu*; __cuda*; nccl*; nvshmem*; local: *; }};\n")
+        output_of(*COMPILE, *options, f"-Wl,-Bsymbolic,-soname,{library.name},--version-script={script}", "-o",
+                  folder / library.name, stubs, *(HERE / name for name in library.sources))
 
 
 def build(site, folder):
     include = site / "nvidia/cu13/include"
     torch, = site.glob("torch-*.dist-info/METADATA")
     major, minor, patch = map(int, re.search(r"nvidia-nccl-cu13==(\d+)\.(\d+)\.(\d+)", torch.read_text()).groups())
-    options = [*COMPILE, "-isystem", str(include), f"-DNCCL_VERSION={major * 10000 + minor * 100 + patch}"]
-    objects = {source.name: folder / f"{source.stem}.o" for source in HERE.glob("*.c")}
-    commands = {name: [*options, "-o", str(path), "-c", str(HERE / name)] for name, path in objects.items()}
-    for command in commands.values():
-        output_of(*command)
+    options = ["-isystem", include, f"-DNCCL_VERSION={major * 10000 + minor * 100 + patch}"]
     symbols = undefined_symbols(site)
     for library in LIBRARIES:
-        link(library, symbols, include, objects, folder)
+        names = {name for name in symbols if re.match(library.prefix, name)}
+        if library.header:
+            declarations = output_of("cc", "-E", "-P", *options, include / library.header)
+            names |= set(re.findall(r"\bcudaError_t\s+(cuda\w+)\s*\(", declarations))
+        link(library, names, next(filter(None, map(symbols.get, names)), library.name), options, folder)
     (folder / "libcudart.so").symlink_to("libcudart.so.13")
-    (folder / "compile_commands.json").write_text(json.dumps(  # for tools/tidy
-        [{"directory": str(folder), "command": shlex.join(command), "file": command[-1]} for command in commands.values()]))
-    for path in objects.values():
-        path.unlink()
 
 
 if __name__ == "__main__":
