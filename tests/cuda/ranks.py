@@ -9,6 +9,7 @@ import os
 import pathlib
 import shutil
 import signal
+import sys
 
 import pytest
 from preloaded import Program
@@ -22,6 +23,18 @@ MORE_GPUS = [f"GPU-eeeeeeee-0000-4000-8000-00000000000{number}" for number in ra
 GPUS = [f"gpu {uuid} 143771 {minor} Fake H200"
         for minor, uuid in enumerate((GPU_A, GPU_B, GPU_C, GPU_D, *MORE_GPUS))]
 NCCL = ("descriptor", "legacy", "file")
+WITHOUT_MEMORY = """
+import ctypes, os, signal, sys
+ctypes.CDLL(sys.argv[1])
+reader, writer = os.pipe()
+is_child = os.fork() == 0
+assert ctypes.CDLL("libcuda.so.1").cuInit(0) == 0
+if is_child:
+    os.write(writer, b"x")
+elif os.read(reader, 1):
+    print("ready", flush=True)
+signal.pause()
+"""
 
 
 def ranks(setup, *ways, count=2, gpus=2, options=()):
@@ -150,6 +163,16 @@ def test_nccl_without_the_library(setup):
                      memory="driver")
     found = source.must("preflight", source.name)["findings"]
     check("nccl-without-library" in [each["code"] for each in found], str(found))
+
+
+def test_no_warning_for_processes_that_have_nccl_and_no_device_memory(setup):
+    library = setup.folder / "libnccl.so.2"
+    shutil.copy(pathlib.Path(program("FAKE_CUDA")) / "libnvidia-ml.so.1", library)
+    source = Program(setup, sys.executable, "-c", WITHOUT_MEMORY, library)
+    found = source.must("preflight", source.name)["findings"]
+    check("nccl-without-library" not in [each["code"] for each in found], str(found))
+    saved = source.must("inspect", source.must("checkpoint", source.name)["id"])["cuda"]["processes"]
+    check([process["memory_path"] for process in saved] == ["staged", "staged"], str(saved))
 
 
 def test_the_driver_fails_for_one_rank(setup):

@@ -35,7 +35,8 @@ static bool has_library(const struct inspected *inspected, const char *library)
 }
 
 /* Without the GPU memory library, the driver saves NCCL ranks that share memory, but can't restore
- * them. Only the library could show whether they share any, so this is a warning. */
+ * them. Only the library could show whether they share any, so this is a warning. A process with
+ * the library is staged if it has no device memory, like SGLang's tokenizer. */
 static void check_ranks_without_library(struct inspection *inspection)
 {
     const struct cuda_group *group = inspection->request->cuda;
@@ -45,7 +46,8 @@ static void check_ranks_without_library(struct inspection *inspection)
         for (size_t k = 0; k < group->count; k++)
             count += group->processes[k].pid == inspection->processes[i].process->pid &&
                      device_path_at(group->processes[k].path)->stages &&
-                     has_library(&inspection->processes[i], "/libnccl.so");
+                     has_library(&inspection->processes[i], "/libnccl.so") &&
+                     !has_library(&inspection->processes[i], "/" PART_GPU_LIBRARY);
     }
     if (count > 1)
         finding_add(inspection, "nccl-without-library", PREFLIGHT_WARN, NULL,
