@@ -7,7 +7,7 @@ import pathlib
 import sys
 
 sys.dont_write_bytecode = True
-import product  # noqa: E402
+import product  # noqa: E402, F401  (first: it makes the next to be found)
 import bed  # noqa: E402
 import checkpoints  # noqa: E402
 import driver  # noqa: E402
@@ -44,8 +44,8 @@ def prepare(cluster):
     cluster.claim_folder("engine", engine, NAMESPACE)
     cluster.kubectl("create", "secret", "generic", "hf-token-secret", "--namespace", NAMESPACE,
                     "--from-literal=HF_TOKEN=x")
-    shapes.apply(cluster, NAMESPACE, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etcd"},
-                                      "spec": {"containers": [{"name": "main", "image": IMAGE, "command": dynamo.ETCD}]}})
+    etcd = {"containers": [{"name": "main", "image": IMAGE, "command": dynamo.ETCD}]}
+    shapes.apply(cluster, NAMESPACE, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etcd"}, "spec": etcd})
     cluster.wait_pod("etcd", NAMESPACE, 180)
 
 
@@ -141,12 +141,13 @@ def test_worker(cluster):
 
 def test_nixl(cluster):
     """A worker with NIXL is refused, and the DynamoCheckpoint says why"""
-    create_checkpoint(cluster, "nixl", 1, "--kv-transfer-config", '{"kv_connector":"NixlConnector","kv_role":"kv_both"}')
+    connector = json.dumps({"kv_connector": "NixlConnector", "kv_role": "kv_both"})
+    create_checkpoint(cluster, "nixl", 1, "--kv-transfer-config", connector)
     checkpoints.wait_failed(cluster, "nixl", "KV connector")
 
 
 def test_two_ranks(cluster):
-    """So is a worker with two ranks, whose GPUs could share memory by multicast"""
+    """A worker with two ranks, whose GPUs could share memory by multicast, is saved and restored, too"""
     for node in cluster.nodes.values():
         node.driver.count = 2
         node.restart_kubelet()

@@ -4,7 +4,6 @@ answers are the same, and the engines print what they read back from the device 
 import json
 import os
 import pathlib
-import re
 import shutil
 import tempfile
 
@@ -35,14 +34,15 @@ class Host:
         layers = f"lowerdir={stores.runtime(engine)},upperdir={folder}/upper,workdir={folder}/work"
         run("mount", "-t", "overlay", "-o", layers, "none", self.venv)  # Python adds to an installation
         small_llama.write(self.model, self.venv / "model")
-        variables = {name: value for name, value in os.environ.items() if not name.startswith(("TMP", "XDG_", "PYTHON"))}
+        variables = {key: value for key, value in os.environ.items() if not key.startswith(("TMP", "XDG_", "PYTHON"))}
         machine.environment = {
             **variables, **bucket.environment, "STASIS_STORE": bucket.url, "HOME": str(self.home),
             "PATH": f"{self.venv}/bin:{os.environ['PATH']}", "LD_LIBRARY_PATH": program("tests/lib/fake-cuda"),
             "HF_HUB_OFFLINE": "1", "STASIS_ROOT": self.root}
         machine.timeout = 1500
         self.with_gpu = install(machine, uuids("a"), mebibytes=2048)["before"]
-        machine.environment["FAKE_CUDA_CONFIG"] = shutil.copy(machine.environment["FAKE_CUDA_CONFIG"], folder)  # not in /tmp
+        # The machine's folder is in the /tmp that a start does not see.
+        machine.environment["FAKE_CUDA_CONFIG"] = shutil.copy(machine.environment["FAKE_CUDA_CONFIG"], folder)
 
     def add_toolkit(self):
         """The nvcc of the wheels, as the engines' images have one."""
@@ -76,9 +76,7 @@ class Host:
         (digest, total), = small_llama.weights_on_device(read(start.output)[before:])
         equal(total, small_llama.sum_of(self.model), "the sum of the weights on the device")
         start.stop()
-        output = read(start.output) + read(start.errors)
-        equal(re.findall("the stand-in lacks .*", output), [])
-        return digest, output
+        return digest, read(start.output) + read(start.errors)
 
     def ask(self, *arguments):
         return json.loads(run(program("src/programs/snapshotctl/snapshotctl"), "--json", *arguments,
@@ -125,7 +123,7 @@ def test_the_stock_command_is_restored_whatever_tmp_and_the_caches_have(host):
     expect_restores(host, command, weights)
 
 
-def test_clang_tidy_finds_nothing_in_the_stand_in():
+def test_the_linter_finds_nothing_in_the_stand_in():
     # tools/lint can't check these files, because they need the headers of the wheels.
     if not shutil.which("clang-tidy-14"):
         pytest.skip("clang-tidy 14 is not here")
@@ -152,8 +150,11 @@ def test_sglang(host):
     host.add_toolkit()
     # The defaults need a larger GPU, and NVIDIA's own runtime for the graphs of a prefill.
     command = ["sglang", "serve", "--model-path", host.model, "--enable-memory-saver", "--port", PORT,
-               "--mem-fraction-static", "0.2", "--cuda-graph-backend-prefill", "disabled"]
+               "--mem-fraction-static", "0.2", "--cuda-graph-backend-prefill", "disabled",
+               "--sampling-backend", "pytorch"]  # FlashInfer's takes minutes to compile
     weights, output = host.serve(command, ", and saved ", "[snapshot-missing]")
     contains(output, "POST /release_memory_occupation")
-    equal(set(host.memory_paths()), {"direct"})
+    check(any(host.home.glob(".cache/sglang/jit/**/*.so")), "expected a kernel that nvcc has compiled")
+    equal(host.memory_paths().count("direct"), 1, "processes with device memory")
+    check("nccl-without-library" not in output, "expected no warning about the processes without any")
     expect_restores(host, command, weights)

@@ -50,4 +50,5 @@ def sum_of(folder):
 
 def weights_on_device(output):
     """What an engine has read back from its GPUs (tests/engines/cuda/sitecustomize.py): the set of digests and sums."""
-    return {(digest, int(total)) for digest, total in re.findall(r"weights on the device: digest (\w+), sum (\d+)", output)}
+    lines = re.findall(r"weights on the device: digest (\w+), sum (\d+)", output)
+    return {(digest, int(total)) for digest, total in lines}

@@ -22,14 +22,15 @@ def call_before(owner, name, action):
 
 
 def print_weights(model):
-    """No answer depends on the weights, so each request reads them back from the device, and so does a start."""
+    """No answer depends on the weights, so they are read back from the device for each request."""
     digest, total = hashlib.sha256(), 0
     for parameter in model.parameters():
         assert parameter.is_cuda
         data = parameter.detach().cpu().view(sys.modules["torch"].uint8).numpy()
         digest.update(data)
         total += int(data.sum())
-    os.write(1, f"weights on the device: digest {digest.hexdigest()}, sum {total}\n".encode())  # whole, beside other ranks
+    # In one piece, because other ranks print, too.
+    os.write(1, f"weights on the device: digest {digest.hexdigest()}, sum {total}\n".encode())
 
 
 def change_triton(module):
