@@ -44,7 +44,7 @@ def hook(path, *arguments):
 class Driver:
     def __init__(self, node):
         self.node = node
-        self.count = 1  # of GPUs. Each container sees all of them, so pods have to ask for all.
+        self.count = 1  # of GPUs, or 2. Each container sees both then, so pods have to ask for both.
         self.record = node.directory / "driver-build"
         self.plugin = Daemon(node, "device-plugin")
         self.numa_node = -1  # none; it counts from the next start of the kubelet
@@ -78,8 +78,9 @@ class Driver:
         names = [self.install_library(path) for path in sorted(stand_in.directory().glob("lib*.so.1"))]
         self.write(f"{MODULE}/nvidia/params", "ModifyDeviceFiles: 1\nDeviceFileMode: 438\n")
         self.write(f"{MODULE}/nvidia/version", f"NVRM version: stand-in Kernel Module  {self.build}\n")
+        cards = " ".join(f"/dev/nvidia{minor}" for minor in range(self.count))
         gpus = "".join(f"gpu {uuid} {MEBIBYTES} {minor} Fake H200\n" for minor, uuid in enumerate(self.uuids))
-        self.write(f"{MODULE}/nvidia/stand-in", f"build {self.build}\ncard /dev/nvidia0\n{gpus}")
+        self.write(f"{MODULE}/nvidia/stand-in", f"build {self.build}\ncard {cards}\n{gpus}")
         self.write("/run/cdi/nvidia.json", json.dumps(self.specification(names), indent=1))
 
     def install_library(self, library):

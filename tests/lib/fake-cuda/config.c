@@ -132,7 +132,7 @@ static void line_read(struct fake_config *config, const char *line)
     else if (strcmp(word, "build") == 0)
         (void)sscanf(line, "build %31s", config->build);
     else if (strcmp(word, "card") == 0)
-        (void)sscanf(line, "card %63s", config->card);
+        (void)sscanf(line, "card %63s %63s", config->card, config->second_card);
     else if (strcmp(word, "compiler") == 0)
         (void)sscanf(line, "compiler %63s", config->compiler);
     else if (strcmp(word, "divided") == 0)

@@ -30,7 +30,7 @@ static bool lost;    /* after an illegal access */
 static struct fake_gpu devices[FAKE_GPUS_MAX];
 static size_t device_count;
 static bool initialized, forked;
-static int card = -1; /* the descriptor that can't be saved */
+static int card = -1, second_card = -1; /* the descriptors that can't be saved */
 
 /* --- the gate: while not running, calls wait --- */
 
@@ -96,6 +96,8 @@ static bool card_open(void)
     fake_config_read(&config);
     if (config.card[0]) {
         card = open(config.card, O_RDWR | O_CLOEXEC);
+        if (card >= 0 && config.second_card[0])
+            second_card = open(config.second_card, O_RDWR | O_CLOEXEC);
         return card >= 0;
     }
     if (first.tv_sec == 0)
@@ -148,7 +150,9 @@ static void card_close(void)
 {
     if (card >= 0 && !memory_descriptors_open()) {
         (void)close(card);
-        card = -1;
+        if (second_card >= 0)
+            (void)close(second_card);
+        card = second_card = -1;
     }
 }
 

@@ -9,7 +9,7 @@
  *     driver 13000                    version of the CUDA interface (cuDriverGetVersion); from 13040
  *                                     on it has custom storage (storage.c)
  *     build 580.95.05                 the driver's own version, for the management library
- *     card PATH                       the device file that a process keeps open
+ *     card PATH [PATH]                the device files that a process keeps open
  *     gpu UUID MEBIBYTES MINOR NAME…  one line a GPU; without any there is one "Fake H200"; with 0
  *                                     MEBIBYTES there is no room for a context
  *     use UUID PID MEBIBYTES          memory that a process has on a GPU, as the management library
@@ -76,7 +76,7 @@ struct fake_rule {
 
 struct fake_config {
     int driver_version;
-    char build[32], card[64], compiler[64];
+    char build[32], card[64], second_card[64], compiler[64];
     size_t gpu_count;
     struct fake_gpu gpus[FAKE_GPUS_MAX];
     size_t use_count;
