@@ -12,6 +12,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/page.h"
+#include "base/proc/maps.h"
 #include "base/proc/pagemap-scan.h"
 #include "base/proc/process.h"
 
@@ -293,4 +294,24 @@ void page_runs_done(struct page_runs *runs)
 {
     free(runs->runs);
     *runs = PAGE_RUNS_INIT;
+}
+
+int pagemap_read_allocated(pid_t pid, struct page_runs *pages, struct error *error)
+{
+    CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
+    CLEANUP(close_fd) int pagemap = -1;
+    int r = mapping_table_read(pid, &table, error);
+
+    if (r == 0)
+        r = pagemap_open(pid, &pagemap, error);
+    for (size_t i = 0; r == 0 && i < table.count; i++) {
+        const struct mapping *mapping = &table.mappings[i];
+        const bool anonymous = mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP;
+
+        if ((anonymous || mapping->kind == MAPPING_FILE || mapping->kind == MAPPING_DELETED_FILE) &&
+            !mapping->shared && mapping->writable && !mapping->executable)
+            r = pagemap_read_runs(pagemap, mapping->start, mapping->end,
+                                  anonymous ? PAGEMAP_READ_ANONYMOUS : 0, pages, error);
+    }
+    return r;
 }

@@ -37,6 +37,10 @@ enum pagemap_flags {
 int pagemap_read_runs(int pagemap, uint64_t start, uint64_t end, unsigned flags,
                       struct page_runs *runs, struct error *error);
 
+/* The same for all pages of a process that an allocator may have handed out. That of musl also uses
+ * the space around the variables of libraries. */
+int pagemap_read_allocated(pid_t pid, struct page_runs *pages, struct error *error);
+
 /*
  * Appends the runs of pages between `start` and `end` that two processes still share since a
  * fork(2): the same physical memory at the same address. Both processes must be stopped. Without

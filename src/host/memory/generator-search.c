@@ -131,28 +131,6 @@ static struct page_runs list_unselected(const struct memory_selection *selection
     return (struct page_runs){runs, count};
 }
 
-/* Lists the pages that an allocator may have handed out. That of musl also uses the space around
- * the variables of libraries. */
-static int list_allocated_pages(pid_t pid, struct page_runs *pages, struct error *error)
-{
-    CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
-    CLEANUP(close_fd) int pagemap = -1;
-    int r = mapping_table_read(pid, &table, error);
-
-    if (r == 0)
-        r = pagemap_open(pid, &pagemap, error);
-    for (size_t i = 0; r == 0 && i < table.count; i++) {
-        const struct mapping *mapping = &table.mappings[i];
-        const bool anonymous = mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP;
-
-        if ((anonymous || mapping->kind == MAPPING_FILE || mapping->kind == MAPPING_DELETED_FILE) &&
-            !mapping->shared && mapping->writable && !mapping->executable)
-            r = pagemap_read_runs(pagemap, mapping->start, mapping->end,
-                                  anonymous ? PAGEMAP_READ_ANONYMOUS : 0, pages, error);
-    }
-    return r;
-}
-
 /* CRIU maps and unmaps pages of its own meanwhile. If any other page can't be read, CRIU fails. */
 static void search_run(struct sightings *sightings, const struct memory_process *process,
                        struct page_run run, void *data)
@@ -178,7 +156,7 @@ static int search_rest_of_process(struct generator_search *search,
     CLEANUP(page_runs_done) struct page_runs pages = PAGE_RUNS_INIT, rest = PAGE_RUNS_INIT;
     CLEANUP(page_runs_done) struct page_runs gaps = list_unselected(search->selection, process);
     CLEANUP(free_ptr) void *data = allocate(PIECE);
-    int r = list_allocated_pages(process->pid, &pages, error);
+    int r = pagemap_read_allocated(process->pid, &pages, error);
 
     if (r < 0)
         return r;

@@ -15,7 +15,6 @@
 #include "base/basic/file.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
-#include "base/proc/maps.h"
 #include "base/proc/pagemap.h"
 #include "base/proc/tree.h"
 #include "host/engine/command-line.h"
@@ -118,33 +117,14 @@ static bool pages_have_sign(pid_t pid, const struct page_run *run, const json_t 
     return false;
 }
 
-/* Only pages with contents are read. Others would be mapped by that, and then be saved. */
-static int list_used_pages(pid_t pid, struct page_runs *runs, struct error *error)
-{
-    CLEANUP(mapping_table_done) struct mapping_table table = MAPPING_TABLE_INIT;
-    CLEANUP(close_fd) int pagemap = -1;
-    int r = mapping_table_read(pid, &table, error);
-
-    if (r == 0)
-        r = pagemap_open(pid, &pagemap, error);
-    for (size_t i = 0; r == 0 && i < table.count; i++) {
-        const struct mapping *mapping = &table.mappings[i];
-
-        if (mapping->writable &&
-            (mapping->kind == MAPPING_ANONYMOUS || mapping->kind == MAPPING_HEAP))
-            r = pagemap_read_runs(pagemap, mapping->start, mapping->end, PAGEMAP_READ_ANONYMOUS,
-                                  runs, error);
-    }
-    return r;
-}
-
 static int check_memory_for_gpus(const json_t *profile, const struct engine_process *engine,
                                  const struct cuda_devices *devices, struct error *error)
 {
     CLEANUP(page_runs_done) struct page_runs runs = PAGE_RUNS_INIT;
     CLEANUP(free_ptr) char *piece = allocate(PIECE_BYTES);
     json_auto_t *signs = json_array();
-    int r = list_used_pages(engine->pid, &runs, error);
+    /* Pages without contents would be mapped by the search, and then be saved. */
+    int r = pagemap_read_allocated(engine->pid, &runs, error);
 
     if (r < 0)
         return r;
