@@ -147,14 +147,6 @@ static bool is_path_of_kernel(const struct lookups *lookups, const char *path)
             !(lookups->choice.shm && path_is_within(path, "/dev/shm")));
 }
 
-static bool is_installed_path(const struct lookups *lookups, const char *path)
-{
-    CLEANUP(free_ptr) char *parent = path_parent(path);
-    const struct lookup *folder = lookups_find(lookups, parent);
-
-    return (folder && folder->is_installed) || python_packages_contain(path);
-}
-
 /* What exists is looked at only once, so a later change by another program is a difference. */
 static struct lookup *add_lookup(struct lookups *lookups, const char *path)
 {
@@ -171,7 +163,6 @@ static struct lookup *add_lookup(struct lookups *lookups, const char *path)
         lookup = allocate(sizeof *lookup);
         lookup->path = text_copy(path);
         lookup->index = (uint32_t)lookups->count;
-        lookup->is_installed = is_installed_path(lookups, path);
         lookup->is_watched = !is_path_of_kernel(lookups, path) && !read_names_is_bytecode(path) &&
                              (!mount || mount_choice_includes(&lookups->choice, mount));
         (void)json_object_set_new_nocheck(lookups->indexes, path,
@@ -379,7 +370,7 @@ static void note_denial(const struct lookups *lookups, struct lookup *lookup)
 
 bool lookups_need_only_existence(const struct lookups *lookups, const struct lookup *lookup)
 {
-    return lookup->is_installed &&
+    return python_packages_contain(lookup->path) &&
            !(lookups->has_distant_bytecode && text_ends_with(lookup->path, ".py"));
 }
 
@@ -493,9 +484,6 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
     lookups->names += list.count;
     for (size_t i = 0; i < list.count; i++) {
         lookup->has_modules |= text_ends_with(list.names[i], ".py");
-        /* As after `pip install --target`. The working directory has other files as well. */
-        lookup->is_installed |= text_ends_with(list.names[i], ".dist-info") &&
-                                !text_equal(lookup->path, lookups->directory);
         (void)json_array_append_new(lookup->names, json_string_nocheck(list.names[i]));
     }
 }

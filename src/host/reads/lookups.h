@@ -38,9 +38,8 @@ struct lookup {
     uint32_t index;     /* into `all` of the lookups */
     uint32_t listed_at; /* how many lookups there were when this folder was listed */
     bool is_watched;
-    bool is_installed; /* it is a folder of installed Python packages, or is below one */
-    bool has_modules;  /* it is a listed folder with Python modules */
-    mode_t mode;       /* 0: it does not exist */
+    bool has_modules; /* it is a listed folder with Python modules */
+    mode_t mode;      /* 0: it does not exist */
     uid_t owner;
     gid_t group;
     uint64_t bytes;
@@ -55,7 +54,6 @@ struct lookup {
 struct lookups {
     int root;                   /* "/" of the workload; borrowed */
     struct mount_choice choice; /* of the mounts that count */
-    const char *directory;      /* the working directory of the start, or NULL; borrowed */
     struct lookup **all;
     size_t count, names, read_files;
     struct lookup **modules; /* for lookups_hash_modules() */

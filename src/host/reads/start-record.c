@@ -43,7 +43,6 @@ struct start_record *start_record_new(int process, int root, const struct mount_
                         "The working directory has no path");
         return record;
     }
-    record->lookups.directory = record->directory;
     record->tasks = json_object();
     record->first = json_build("{s{so} s{}}", "directory", "path",
                                json_string_nocheck(record->directory), "files");

@@ -282,26 +282,6 @@ static void an_installed_file_that_was_only_looked_at_has_only_to_exist(void **s
     expect_difference(scene, PACKAGE "/imported.py has changed");
 }
 
-static void packages_are_installed_wherever_their_metadata_is(void **state)
-{
-    struct scene *scene = *state;
-
-    scene->record->lookups.directory = "/app";
-    put(scene, "/target/big-1.dist-info/");
-    put(scene, "/target/big/a.h");
-    put(scene, "/app/big-1.dist-info/");
-    put(scene, "/app/data/table");
-    start_lists(scene, "/target");
-    start_lists(scene, "/app");
-    start_looks_at(scene, "/target/big/a.h");
-    start_looks_at(scene, "/app/data/table");
-    expect_difference(scene, "");
-    put(scene, "/target/big/a.h");
-    expect_difference(scene, "");
-    put(scene, "/app/data/table");
-    expect_difference(scene, "/app/data/table has changed");
-}
-
 static void with_a_prefix_for_bytecode_each_module_counts(void **state)
 {
     struct scene *scene = *state;
@@ -368,7 +348,6 @@ int main(void)
         SCENE_TEST(a_temporary_folder_that_the_start_would_create_may_be_missing),
         SCENE_TEST(the_names_of_a_restore_dont_count),
         SCENE_TEST(an_installed_file_that_was_only_looked_at_has_only_to_exist),
-        SCENE_TEST(packages_are_installed_wherever_their_metadata_is),
         SCENE_TEST(with_a_prefix_for_bytecode_each_module_counts),
         cmocka_unit_test(a_compile_cache_is_one_for_all_rules),
         cmocka_unit_test(a_list_with_too_many_values_is_not_parsed),
