@@ -52,7 +52,7 @@ static const char *program_at(const json_t *command, size_t index)
 {
     const char *word = word_at(command, index), *slash = strrchr(word, '/');
 
-    return slash ? slash + 1 : word;
+    return slash ? slash + 1 : text_starts_with(word, "-m") ? word + 2 : word;
 }
 
 /* The index of the program that a command runs in the end. With Python, that is its script or
@@ -66,6 +66,9 @@ static size_t program_index(const json_t *command)
 
         if (text_equal(word, "-X") || text_equal(word, "-W")) /* of Python, with a value */
             i++;
+        else if (text_starts_with(word, "-m") && word[2] && i > 0 &&
+                 text_starts_with(program_at(command, i - 1), "python"))
+            break;
         else if (word[0] != '-' && !isdigit((unsigned char)word[0]) && !strchr(word, '=') &&
                  !text_starts_with(program, "python") && !text_is_one_of(program, launchers))
             break;
@@ -113,14 +116,18 @@ static const char *script_read_word(const char *script, char *word)
     return script;
 }
 
-/* Splits a script into its simple commands. Nothing is expanded. */
+/* Splits a script into its simple commands. Nothing is expanded, and redirections are left out. */
 static json_t *script_commands(const char *script)
 {
     CLEANUP(free_ptr) char *word = allocate(strlen(script) + 1);
     json_t *commands = json_array(), *command = NULL;
 
     while (*script) {
-        if (*script == '#') {
+        const char *after_number = script + strspn(script, "0123456789");
+
+        if (*after_number == '<' || *after_number == '>') {
+            script = script_read_word(after_number + strspn(after_number, "<>&| \t"), word);
+        } else if (*script == '#') {
             script += strcspn(script, "\n");
         } else if (text_starts_with(script, "\\\n")) {
             script += 2;
