@@ -152,6 +152,15 @@ code = map_file('tmp/build/a.so', 5); os.remove('tmp/build/a.so'); os.rmdir('tmp
     expect_saved(machine, *command, why=f"{home}/tmp/settings has changed", **more)
 
 
+def test_a_temporary_folder_of_another_user_has_to_exist(machine, home):
+    shell(home, "mkdir -p tmp/shared/own; chown nobody tmp/shared")
+    command = server(machine, "os.makedirs('tmp/shared/own', exist_ok=True)", "''")
+    more = {"cwd": home, "variables": {"TMPDIR": str(home / "tmp")}}
+    expect_saved(machine, *command, **more)
+    shell(home, "rm -r tmp/shared")
+    expect_saved(machine, *command, why="/tmp/shared", **more)
+
+
 @pytest.mark.long
 def test_a_deleted_library_in_a_listed_folder(machine, home):
     # CRIU creates its folder again, so the record is compared before that.

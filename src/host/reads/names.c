@@ -322,12 +322,11 @@ bool read_names_is_temporary(const struct read_names *names, const char *real)
 
 size_t read_names_find_temporary(const struct read_names *names, const char *real)
 {
-    const char *rest = real;
+    CLEANUP(free_ptr) char *parent = path_parent(real);
+    const char *rest = parent;
 
-    if (read_names_is_temporary(names, real))
-        return 0;
-    (void)find_nearest_folder(names->temporaries, real, &rest);
-    return (size_t)(rest - real);
+    (void)find_nearest_folder(names->temporaries, parent, &rest);
+    return (size_t)(rest - parent);
 }
 
 bool read_names_lead_to(const struct read_names *names, const char *real)

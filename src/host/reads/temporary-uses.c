@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/reads/temporary-uses.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
+#include "host/files/path.h"
 
 enum { ENDINGS_MAXIMUM = 16 }; /* with more, all names count */
 
@@ -16,9 +19,17 @@ static json_t *obtain_filter(const struct temporary_uses *uses, const char *fold
     return json_object_get(uses->filters, folder);
 }
 
-static void add_counted_ending(json_t *filter, const char *name)
+/* NULL for a name like "model" or "model-1.0". */
+static const char *find_ending(const char *name)
 {
     const char *dot = strrchr(name, '.');
+
+    return dot && isalpha((unsigned char)dot[1]) ? dot : NULL;
+}
+
+static void add_counted_ending(json_t *filter, const char *name)
+{
+    const char *dot = find_ending(name);
     json_t *endings;
 
     if (!json_object_get(filter, "endings"))
@@ -55,6 +66,20 @@ static void note_temporary_read(const struct temporary_uses *uses, const struct 
         add_counted_ending(obtain_filter(uses, folder_path), top_path + length + 1);
 }
 
+/* The start has used a file or a link in a temporary folder that it has listed. However it has
+ * found this one, it may look for more of the kind. */
+static void note_temporary_file(const struct temporary_uses *uses, const struct lookups *lookups,
+                                const struct read_names *names, const struct lookup *file)
+{
+    CLEANUP(free_ptr) char *parent = path_parent(file->path);
+    const struct lookup *folder = lookups_find(lookups, parent);
+
+    if (folder && folder->names && read_names_is_temporary(names, parent) &&
+        find_ending(path_name(file->path)) &&
+        read_names_classify(names, file->path, true) != READ_EXEMPT)
+        add_counted_ending(obtain_filter(uses, parent), path_name(file->path));
+}
+
 /* The start would also create the folders above it, up to the temporary one. */
 static void note_ensured_folder(const struct temporary_uses *uses, const char *path, size_t length)
 {
@@ -77,6 +102,9 @@ struct temporary_uses temporary_uses_find(const struct lookups *lookups,
         const bool matters = lookup->is_watched && lookup->uses & (LOOKUP_READ | LOOKUP_ENSURED);
         const size_t length = matters ? read_names_find_temporary(names, lookup->path) : 0;
 
+        if (lookup->is_watched && lookup->uses && !(lookup->uses & LOOKUP_OWN) &&
+            (S_ISREG(lookup->mode) || S_ISLNK(lookup->mode)))
+            note_temporary_file(&uses, lookups, names, lookup);
         if (length > 0 && lookup->uses & LOOKUP_READ)
             note_temporary_read(&uses, lookups, names, lookup, length, judged);
         else if (length > 0 && S_ISDIR(lookup->mode) && !(lookup->uses & LOOKUP_OWN))

@@ -122,6 +122,48 @@ static void apply_exemptions(const struct capture *capture, json_t *entries, con
     }
 }
 
+/* Whether a path, or one of the `folders` above it, belongs to another user than the program. */
+static bool is_in_folder_of_others(const struct capture *capture, int root, const json_t *folders,
+                                   const char *path)
+{
+    const struct process_tree *tree = &capture->source.tree;
+    CLEANUP(free_ptr) char *folder = text_copy(path);
+
+    for (char *slash; json_object_get(folders, folder) && (slash = strrchr(folder, '/'));
+         *slash = 0) {
+        CLEANUP(close_fd) int fd = file_open_in_root(root, folder, O_PATH, 0);
+        struct stat st;
+
+        if (fd < 0 || fstat(fd, &st) < 0 || st.st_uid != tree->processes[tree->count - 1].uid)
+            return true;
+    }
+    return false;
+}
+
+/* A temporary folder may be missing if the start would create the same one. That of another user
+ * would not be the same, and a restore may lack the right to create it. */
+static void require_folders_of_others(struct capture *capture, int root)
+{
+    const json_t *list = json_object_get(capture->reads.start, "folders");
+    json_auto_t *folders = json_object();
+    json_t *created = json_array(), *name;
+    const char *path;
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        CLEANUP(free_ptr) char *folder = json_read_name(json_array_get(list, i));
+
+        (void)json_object_set_nocheck(folders, folder, json_array_get(list, i));
+    }
+    json_object_foreach(folders, path, name)
+    {
+        if (is_in_folder_of_others(capture, root, folders, path))
+            (void)json_object_del(json_object_get(capture->reads.paths, path), "optional");
+        else
+            (void)json_array_append(created, name);
+    }
+    (void)json_object_set_new(capture->reads.start, "folders", created);
+}
+
 /* An engine like vLLM keeps no state in the files that it writes, and needs a token only for its
  * download. It lists its working directory only because Python looks for modules there. */
 void capture_start_record_prepare(struct capture *capture, int root, json_t *uses)
@@ -137,6 +179,7 @@ void capture_start_record_prepare(struct capture *capture, int root, json_t *use
                                  NULL);
     is_engine = profile_is_of_stateless_engine(profile);
     add_exempt_patterns(capture, root, profile, directory);
+    require_folders_of_others(capture, root);
     apply_exemptions(capture, reads->files, uses, is_engine);
     apply_exemptions(capture, reads->paths, uses, is_engine);
     if (is_engine)

@@ -151,8 +151,8 @@ static void names_in_a_temporary_folder_come_and_go(void **state)
     struct scene *scene = *state;
 
     put(scene, "/tmp/old.txt");
-    put(scene, "/tmp/settings.txt");
-    start_reads(scene, "/tmp/settings.txt");
+    put(scene, "/tmp/settings.ini");
+    start_reads(scene, "/tmp/settings.ini");
     start_lists(scene, "/tmp");
     start_looks_at(scene, "/tmp/tmpxft_1");
     lookups_note_open(&scene->record->lookups, call_with(scene, "/tmp/tmpxft_1"),
@@ -166,8 +166,8 @@ static void names_in_a_temporary_folder_come_and_go(void **state)
     expect_difference(scene, "");
     put(scene, "/tmp/marker");
     expect_difference(scene, "/tmp/marker is new");
-    put(scene, "/tmp/settings.txt");
-    expect_difference(scene, "/tmp/settings.txt has changed");
+    put(scene, "/tmp/settings.ini");
+    expect_difference(scene, "/tmp/settings.ini has changed");
 }
 
 static void a_listed_folder_below_a_temporary_one_counts(void **state)
@@ -200,6 +200,36 @@ static void names_count_that_are_like_one_found_by_the_listing(void **state)
     expect_difference(scene, "/tmp/b.plugin is new");
 }
 
+static void names_count_that_are_like_one_that_was_used_in_any_way(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/tmp/a.gguf");
+    put(scene, "/srv/a.conf");
+    assert_int_equal(symlinkat("/srv/a.conf", scene->root, "tmp/a.conf"), 0);
+    start_looks_at(scene, "/tmp/a.gguf");
+    start_lists(scene, "/tmp");
+    start_reads(scene, "/tmp/a.conf");
+    put(scene, "/tmp/notes.txt");
+    expect_difference(scene, "");
+    put(scene, "/tmp/b.gguf");
+    expect_difference(scene, "/tmp/b.gguf is new");
+    put(scene, "/tmp/b.conf");
+    expect_difference(scene, "/tmp/b.conf is new");
+}
+
+static void a_version_is_no_kind_of_name(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/tmp/model-1.0");
+    start_lists(scene, "/tmp");
+    start_reads(scene, "/tmp/model-1.0");
+    expect_difference(scene, "");
+    put(scene, "/tmp/model-1.1");
+    expect_difference(scene, "/tmp/model-1.1 is new");
+}
+
 static void modules_count_beside_a_temporary_script(void **state)
 {
     struct scene *scene = *state;
@@ -227,6 +257,7 @@ static void a_temporary_folder_that_the_start_would_create_may_be_missing(void *
 {
     struct scene *scene = *state;
 
+    (void)json_object_set_new(scene->names.temporaries, "/tmp/user/work", json_true());
     start_ensures(scene, "/tmp/user/work");
     start_looks_at(scene, "/tmp/user");
     start_ensures(scene, "/tmp/plugins");
@@ -344,6 +375,8 @@ int main(void)
         SCENE_TEST(names_in_a_temporary_folder_come_and_go),
         SCENE_TEST(a_listed_folder_below_a_temporary_one_counts),
         SCENE_TEST(names_count_that_are_like_one_found_by_the_listing),
+        SCENE_TEST(names_count_that_are_like_one_that_was_used_in_any_way),
+        SCENE_TEST(a_version_is_no_kind_of_name),
         SCENE_TEST(modules_count_beside_a_temporary_script),
         SCENE_TEST(a_temporary_folder_that_the_start_would_create_may_be_missing),
         SCENE_TEST(the_names_of_a_restore_dont_count),
