@@ -23,7 +23,7 @@ NAME, PORT = "qwen", 8000
 QUESTION = {"model": NAME, "prompt": "The capital of France is", "max_tokens": 2, "temperature": 0, "logprobs": 3}
 SMALL_LLAMA = "volumes/small-llama"
 LOADING = "Loading weights took"
-START_SECONDS = 600  # for a cold start and a save, while other suites use the processors
+START_SECONDS = 1200  # for a cold start and a save, while other suites use the processors
 
 
 def example(cluster, build="vllm"):

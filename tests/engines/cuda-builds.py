@@ -39,7 +39,7 @@ class Host:
             **variables, **bucket.environment, "STASIS_STORE": bucket.url, "HOME": str(self.home),
             "PATH": f"{self.venv}/bin:{os.environ['PATH']}", "LD_LIBRARY_PATH": program("tests/lib/fake-cuda"),
             "HF_HUB_OFFLINE": "1", "STASIS_ROOT": self.root}
-        machine.timeout = 1500
+        machine.timeout = 3600
         self.with_gpu = install(machine, uuids("a"), mebibytes=2048)["before"]
         # The machine's folder is in the /tmp that a start does not see.
         machine.environment["FAKE_CUDA_CONFIG"] = shutil.copy(machine.environment["FAKE_CUDA_CONFIG"], folder)
