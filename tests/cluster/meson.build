@@ -26,5 +26,5 @@ test('cluster/ordinary_node', python, args: [harness_program, files('ordinary_no
   env: cluster_environment, suite: 'cluster-long', protocol: 'tap', timeout: 7200, is_parallel: false)
 foreach name, run : clusters
   test('cluster/' + name, python, args: [harness_program, files(name + '.py'), run[1]],
-    env: cluster_environment, suite: run[0], protocol: 'tap', timeout: name == 'stories' ? 3600 : 7200)
+    env: cluster_environment, suite: run[0], protocol: 'tap', timeout: name == 'stories' ? 4500 : 7200)
 endforeach

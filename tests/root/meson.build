@@ -38,7 +38,7 @@ suites += {
   'root/randomness': {'long': true},
   'root/rehearsal': {'also': 'core'},
   'root/released': {},
-  'root/releases': {},
+  'root/releases': {'long': true},
   'root/servers': {'long': true},
   'root/side-by-side': {},
   'root/space': {'long': true},

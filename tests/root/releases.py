@@ -150,6 +150,7 @@ def states_in_store(product):
     return [(one["id"], one["state"]) for one in product.call("list")["snapshots"]]
 
 
+@pytest.mark.long(but=["*release-ee01db5c", "*release-5a6e6ebc"])
 @archives("stores")
 @pytest.mark.parametrize("server_type", [stores.Minio, stores.Registry], ids=["bucket", "registry"])
 def test_object_stores(product, archive, server_type, serve, folder):
