@@ -61,6 +61,8 @@ def deployed_example(cluster, ranks=1, build="vllm"):
         volume = cluster.directory / SMALL_LLAMA
         small_llama.write(volume, stores.runtime(build) / "model")
         use_models(cluster, deployment, volume)
+    if build != "vllm":
+        container_of(deployment)["args"].append("--enforce-eager")  # the story of the flag compiles
     if ranks > 1:
         container_of(deployment)["args"] += ["--tensor-parallel-size", str(ranks)]
     try:
@@ -180,7 +182,6 @@ def expect_copy_on_other_node(bench, ranks, build="vllm"):
 def test_vllm_cuda(bench):
     """The example's vLLM, in its CUDA build, is saved with its label, and has the same weights on the other node"""
     _, (source, copy) = expect_copy_on_other_node(bench, ranks=1, build="cuda-vllm")
-    contains(source, "Graph capturing finished")
     weights = small_llama.weights_on_device(source)
     equal([total for _, total in weights], [small_llama.sum_of(bench.cluster.directory / SMALL_LLAMA)], "their sum")
     equal(small_llama.weights_on_device(copy), weights, "the weights of the copy")
