@@ -330,14 +330,14 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
 
 /* As root, SQLite sets the owner of its write-ahead log right after it has opened it. If nothing
  * else is new about the file, its contents are still those that the start has read. */
-void lookups_note_owner(struct lookups *lookups, struct lookup *lookup)
+void lookups_note_status(struct lookups *lookups, struct lookup *lookup)
 {
     if (lookup->doubted && lookup->mode && lookup->modified <= lookup->doubted - TICK_NSEC &&
         lookup->changed > lookups->now - CALL_NSEC && lookup->changed <= lookups->now) {
         json_decref(lookup->contents);
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
+        lookup->doubted = 0;
     }
-    lookup->doubted = 0;
 }
 
 void lookups_hash_modules(struct lookups *lookups, uint64_t until_usec)
@@ -430,6 +430,16 @@ void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lo
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
     if (!is_path_of_kernel(lookups, lookup->path))
         examine_path_again(lookups, lookup);
+    if (lookup->source)
+        lookups_note_status(lookups, lookup->source);
+}
+
+/* What the start reads through the new name is the source. */
+void lookups_note_hard_link(struct lookups *lookups, struct lookup *source, struct lookup *link)
+{
+    lookups_note_open(lookups, source, O_RDONLY);
+    link->source = source;
+    lookups_note_change(lookups, link, LOOKUP_REPLACED);
 }
 
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags)

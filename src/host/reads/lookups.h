@@ -46,6 +46,7 @@ struct lookup {
     int64_t modified, changed, born; /* nanoseconds since 1970; `born` may be 0 */
     int64_t doubted;                 /* the time of a read after which it may have changed, or 0 */
     char *target;                    /* of a link */
+    struct lookup *source;           /* of a hard link that the start has made */
     json_t *names;                   /* of a folder that was listed */
     json_t *stamp;    /* of that folder then, if it shows each change of its names; or NULL */
     json_t *contents; /* the fingerprint, with LOOKUP_READ; NULL: not yet taken */
@@ -99,7 +100,10 @@ bool lookups_need_only_existence(const struct lookups *lookups, const struct loo
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags);
 void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use);
 void lookups_note_listing(struct lookups *lookups, struct lookup *lookup);
-void lookups_note_owner(struct lookups *lookups, struct lookup *lookup);
+void lookups_note_hard_link(struct lookups *lookups, struct lookup *source, struct lookup *link);
+
+/* For a call that gives a file a new time of change but leaves its contents, such as chmod(2). */
+void lookups_note_status(struct lookups *lookups, struct lookup *lookup);
 
 /* Takes the fingerprints of Python modules, which are left out while a call is handled. At that
  * time of clock_now_usec(), it leaves the rest for the next call. */

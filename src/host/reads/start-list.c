@@ -288,6 +288,9 @@ json_t *start_record_describe(struct start_record *record, struct read_names *na
                                     paths,   own_names, present,           &temporary};
 
     start_record_update(record);
+    if (!lookups->problem.code && !record->has_executed)
+        (void)error_set(&lookups->problem, "reads-unknown", 0,
+                        "The trace has missed the beginning of the start");
     if (!lookups->problem.code) {
         read_names_resolve_caches(names);
         read_names_keep_folder(names, record->directory);

@@ -44,6 +44,7 @@ struct start_record *start_record_new(int process, int root, const struct mount_
         return record;
     }
     record->tasks = json_object();
+    record->services = json_object();
     record->first = json_build("{s{so} s{}}", "directory", "path",
                                json_string_nocheck(record->directory), "files");
     start = entered ? lookups_resolve(&record->lookups, "/", entered, true) : NULL;
@@ -64,6 +65,7 @@ void start_record_free(struct start_record *record)
     free(record->directory);
     json_decref(record->tasks);
     json_decref(record->first);
+    json_decref(record->services);
     free(record);
 }
 
@@ -172,7 +174,7 @@ static void note_traced_call(struct lookups *lookups, const json_t *task,
     if (call->action == TRACE_CHANGE_OWNER) {
         lookup = directory ? lookups_find(lookups, directory) : NULL;
         if (lookup)
-            lookups_note_owner(lookups, lookup);
+            lookups_note_status(lookups, lookup);
         return;
     }
     if (!call->path)
@@ -212,6 +214,7 @@ static bool handle_trace_event(const struct trace_event *event, bool has_path, v
         add_traced_task(record, task, event);
     if (event->number == TRACE_EXECUTED && has_path)
         program = lookups_resolve(lookups, find_task_path(task, AT_FDCWD), event->path, true);
+    record->has_executed |= program != NULL;
     if (program)
         lookups_note_open(lookups, program, O_RDONLY);
     for (size_t i = 0; i < traced_call_count; i++)

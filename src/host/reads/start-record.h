@@ -12,9 +12,11 @@
 struct start_record {
     struct trace *trace; /* NULL after a problem */
     struct lookups lookups;
-    char *directory; /* the working directory at the start, without links */
-    json_t *tasks;   /* the working directory and the open files of each */
-    json_t *first;   /* the same for the first process */
+    char *directory;   /* the working directory at the start, without links */
+    json_t *tasks;     /* the working directory and the open files of each */
+    json_t *first;     /* the same for the first process */
+    json_t *services;  /* the keys are the addresses to which the start has connected */
+    bool has_executed; /* the trace has seen a program begin */
 };
 
 /* Starts to trace. `process` is the open /proc/PID of the first process, and `root` its "/", which

@@ -70,6 +70,7 @@ static int make_scene(void **state)
     scene->record->lookups =
         lookups_new(scene->root, &(struct mount_choice){.mounts = &scene->mounts});
     scene->record->directory = text_copy("/app");
+    scene->record->has_executed = true;
     put(scene, "/tmp/");
     return 0;
 }
