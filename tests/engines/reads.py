@@ -199,12 +199,11 @@ def test_a_renewal_may_only_change_a_link(machine, naming):
 
 
 BY_DESIGN = {
-    "home/.cache/vllm/modelinfos/llama.json": "{}",
+    "home/.cache/vllm/modelinfos/vllm-llama.json": "{}",
     "home/.triton/cache/AB/kernel.ptx": "code",
     "volume/torch_compile_cache/0a/vllm_compile_cache.py": "{}",
-    "by-variable/deep_gemm/kernel.cu": "{}",
+    "by-variable/kernel.cu": "{}",
     "volume/cache/flashinfer/build.ninja": "rules",
-    "by-argument/rank_0_0/graph.py": "pass",
     "identity/token": "eyJhbGciOiJSUzI1NiJ9.e30.c2ln",
     "hub/token": "hf_first",
     "venv/torch-2.dist-info/RECORD": "lines",
@@ -216,7 +215,8 @@ BY_DESIGN = {
     "appended.log": "first",
 }
 STILL_COUNTED = {"home/.cache/pypoetry/site-packages/module.py": "A = 1", "source/mem_cache/radix.py": "A = 1",
-                 "by-variable/tls.key": "key", "api-token": "abc", "plain/keys": "key"}
+                 "by-variable/tls.key": "key", "api-token": "abc", "plain/keys": "key",
+                 "by-argument/weights.pt": "weights", "home/.cache/whisper/large.pt": "weights"}
 
 
 def test_what_differs_by_design_does_not_count(machine):
@@ -231,7 +231,7 @@ read("created")
 log = open("appended.log", "a")
 """, "--key", "by-variable/tls.key", "--compilation-config", '{"cache_dir": "./by-argument"}',
                  "--no-cache", "./plain",
-                 variables=[f"VLLM_CACHE_ROOT={reader.work}/by-variable"])
+                 variables=[f"DG_JIT_CACHE_DIR={reader.work}/by-variable"])
     equal(reader.save(), "", "the notes")
     for name in [*BY_DESIGN, "created"]:
         with open(reader.work / name, "a", encoding="ascii") as file:

@@ -64,6 +64,10 @@ CHANGES = {
     "a file was only looked at": ("echo a > source", "os.stat('source')", "echo b > source", "/source has changed"),
     "a token in a cache": ("mkdir .cache; echo a > .cache/token", "read('.cache/' + 'token')", "echo b > .cache/token",
                            "/.cache/token has changed"),
+    "weights in a cache": ("mkdir .cache; echo a > .cache/a.pt", "read('.cache/' + 'a.pt')", "echo b > .cache/a.pt",
+                           "/.cache/a.pt has changed"),
+    "a log is rotated": ("true", "log = open('app.log', 'a')", "mv app.log app.log.1; touch app.log",
+                         "/app.log has been replaced"),
     "a token": ("echo eyJa > token", "read('token')", "echo eyJb > token", "/token has changed"),
     "an interpreter": ("cp /bin/true a; cp /bin/true b; ln -s a tool; echo \"#!$PWD/tool\" > script; chmod +x script",
                        "os.system('./script')", "ln -sfn b tool", "/tool leads to b now"),
@@ -84,7 +88,7 @@ def test_the_line_names_the_difference(machine, home, change):
     expect_saved(machine, *command, cwd=home)
     expect_restored(machine, *command, cwd=home)
     shell(home, after)
-    expect_saved(machine, *command, why=f"Not restored: {home}{why}", cwd=home)
+    expect_saved(machine, *command, why=f": {home}{why}", cwd=home)
 
 
 def test_a_deleted_key_that_was_open_does_not_come_back(machine, home):
@@ -127,10 +131,10 @@ pathlib.Path('new/.cache/x', 'y').write_text('a'); pathlib.Path('app.pid').write
 pathlib.Path('temporary').write_text('a'); os.remove('temporary')
 logs = open('logs/output', 'w'), open('logs/app.log', 'a+'), open('app.log', 'a'); open('requests', 'a').close()
 """, "''", mayDiffer=["current/beat", "*.tmp"])
-    more = {"cwd": home, "variables": {"KERNEL_CACHE": str(home / "data/kernels")}}
+    more = {"cwd": home, "variables": {"TRITON_CACHE_DIR": str(home / "data/kernels")}}
     expect_saved(machine, *command, **more)
     shell(home, "cp settings new/s; mv new/s settings; rm -r new app.pid .cache/hub/models--a--b;"
-                "mkdir .cache/hub/models--c--d __pycache__; mkfifo pipe;"
+                "mkdir __pycache__; mkfifo pipe;"
                 "for name in 1/beat data/kernels/k app.log app.log.1 slurm-7.out requests a.tmp;"
                 "do echo b >> $name; done")
     expect_restored(machine, *command, **more)
@@ -216,8 +220,9 @@ def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
 
 def test_a_first_start_does_not_stand_for_the_later_ones(machine, home):
     command = server(machine, "first = not os.path.exists('mark'); first and open('mark', 'w').close()", "first")
-    equal(expect_saved(machine, *command, cwd=home), True)
-    equal(expect_saved(machine, *command, why=f"{home}/mark is new", cwd=home), False)
+    contains(expect_unsaved(machine, *command, why=f"{home}/mark was created by the start", cwd=home),
+             "The next start tries again")
+    equal(expect_saved(machine, *command, cwd=home), False)
     equal(expect_restored(machine, *command, cwd=home), False)
 
 
@@ -238,11 +243,39 @@ def test_an_open_database_is_not_exchanged_for_a_copy(machine, home):
                          ids=["overwrites", "appends"])
 def test_a_start_that_counts_is_saved_only_if_that_may_differ(machine, home, start):
     write(home / "count", "0")
-    expect_unsaved(machine, *server(machine, start, "count"), cwd=home,
-                   why=f"Not saved: The start has changed {home}/count after it had read it")
+    contains(expect_unsaved(machine, *server(machine, start, "count"), cwd=home,
+                            why=f"{home}/count was changed by the start after it had read it"), "`mayDiffer`")
     command = server(machine, start, "count", mayDiffer=["count"])
     equal(expect_saved(machine, *command, cwd=home), 2)
     equal(expect_restored(machine, *command, cwd=home), 2)
+
+
+def test_a_start_that_writes_its_open_databases_gets_advice_that_helps(machine, home):
+    shell(home, "echo a | tee a.db > b.db")
+    start = "files = [open(name, 'r+') for name in ('a.db', 'b.db')]; [print(1, file=f, flush=True) for f in files]"
+    line = expect_unsaved(machine, *server(machine, start, "''"), why="2 files differ", cwd=home)
+    contains(line, f"{home}/a.db was changed", f"{home}/b.db was changed", "after it is ready")
+    check("mayDiffer" not in line, line)
+
+
+def test_a_start_that_uses_the_name_of_its_machine(machine, home):
+    def on(name):
+        return {"cwd": home, "before": ("unshare", "--uts", "sh", "-c", f'hostname {name}; exec "$@"', "sh")}
+
+    shell(home, "echo chat > gpu-a.json; echo embeddings > gpu-b.json")
+    command = server(machine, "model = read(os.uname().nodename + '.json').strip()", "model")
+    equal(expect_saved(machine, *command, **on("gpu-a")), "chat")
+    equal(expect_restored(machine, *command, **on("gpu-a")), "chat")
+    equal(expect_saved(machine, *command, why=f"gpu-a in {home}/gpu-a.json", **on("gpu-b")), "embeddings")
+
+
+def test_a_start_whose_recorder_is_late_is_not_saved(machine, home):
+    shell(home, "mkfifo go")
+    start = Start(machine, *server(machine, "read('go')", "''"), cwd=home,
+                  variables={"STASIS_FAULT": "recorder-begin:stop"})
+    with open(home / "go", "w", encoding="ascii"):
+        os.kill(int(find_recorder(machine).name), signal.SIGCONT)
+    contains(start.line(), "Not saved: The recorder was not ready", "[reads-unknown]")
 
 
 INCOMPLETE = {
@@ -275,8 +308,8 @@ def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
     equal((start.text(), machine.must("list")["snapshots"]), ("", []))
 
 
-@pytest.mark.parametrize("change, line", [("true", ", and saved "), ("mv other log", "/log after it had read it"),
-                                          ("echo b > log", "/log after it had read it")],
+@pytest.mark.parametrize("change, line", [("true", ", and saved "), ("mv other log", "/log was changed by the start"),
+                                          ("echo b > log", "/log was changed by the start")],
                          ids=["untouched", "replaced", "rewritten"])
 def test_a_start_may_set_the_owner_of_a_file_that_it_has_opened(machine, home, change, line):
     """As SQLite does, if it runs as root. The recorder looks at the file only afterwards."""

@@ -2,6 +2,7 @@
 fuzz_targets = {
   'artifact': [format],
   'chunks': [format],
+  'compare': [compare],
   'container': [container, jansson],
   'device': [gpumem, jansson],
   'extents': [snapshot],

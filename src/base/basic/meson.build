@@ -1,6 +1,6 @@
 basic_lib = static_library('basic',
   'array.c', 'bundle.c', 'catalogue.c', 'child.c', 'clock.c', 'error.c', 'error-json.c', 'error-packet.c', 'fault.c',
-  'file.c', 'installation.c', 'interrupt.c', 'ipc.c', 'ipc-document.c', 'json-build.c', 'json-shape.c',
+  'file.c', 'file-kinds.c', 'installation.c', 'interrupt.c', 'ipc.c', 'ipc-document.c', 'json-build.c', 'json-shape.c',
   'leaf.c', 'lock.c', 'log.c', 'mount.c', 'name-list.c', 'quantity.c', 'reporter.c', 'secret.c', 'text.c',
   'text-decode.c', 'child-output.c',
   c_args: ['-DSTASIS_BUILD_DIRECTORY="' + meson.project_build_root() + '"',

@@ -4,6 +4,7 @@
 
 #include <fnmatch.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 /* The list ends with NULL. A wildcard also matches slashes. */
 static inline bool pattern_matches_any(const char *name, const char *const *patterns)

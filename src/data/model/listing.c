@@ -38,6 +38,7 @@ enum name_kind {
     NAME_DECISIVE,
     NAME_AUXILIARY, /* is read only if another file asks for it, and not downloaded otherwise */
     NAME_UNREAD,
+    NAME_OTHER_WEIGHTS, /* which only other programs than the engines read */
 };
 
 /* The first row that matches counts. */
@@ -56,6 +57,10 @@ static const struct {
     {"*.pt", NAME_PT},
     {"*.pth", NAME_PT},
     {"*.gguf", NAME_GGUF},
+    {"*.ckpt", NAME_OTHER_WEIGHTS},
+    {"*.onnx", NAME_OTHER_WEIGHTS},
+    {"*.engine", NAME_OTHER_WEIGHTS},
+    {"*.plan", NAME_OTHER_WEIGHTS},
     {"*config.json", NAME_DECISIVE},
     {"*.jinja", NAME_DECISIVE},
     {"chat_template.json", NAME_DECISIVE},
@@ -88,6 +93,17 @@ static enum name_kind classify_name(const char *name)
         if (fnmatch(name_kinds[i].pattern, name, 0) == 0)
             return name_kinds[i].kind;
     return NAME_UNREAD;
+}
+
+enum model_name_kind model_name_classify(const char *path)
+{
+    const enum name_kind kind = classify_name(basename(path));
+
+    if (kind == NAME_SAFETENSORS || kind == NAME_GGUF)
+        return MODEL_NAME_TENSORS;
+    if (kind < NAME_DECISIVE || kind == NAME_OTHER_WEIGHTS)
+        return MODEL_NAME_WEIGHTS;
+    return MODEL_NAME_OTHER;
 }
 
 bool model_file_is_consolidated(const char *path)
@@ -264,7 +280,7 @@ static bool is_part_of_model(const struct listing_walk *walk, int folder, const 
     if (name[0] == '.' || (has_weights && fnmatch("[0-9]_*", name, 0) != 0 &&
                            !text_equal(name, "additional_chat_templates")))
         return false;
-    return (walk->all_tensors || classify_name(name) == NAME_UNREAD) &&
+    return (walk->all_tensors || classify_name(name) >= NAME_UNREAD) &&
            fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
            (S_ISDIR(st.st_mode) || S_ISLNK(st.st_mode));
 }

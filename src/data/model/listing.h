@@ -43,6 +43,14 @@ char *model_listing_path(const struct model_listing *listing, const struct liste
 
 void model_listing_done(struct model_listing *listing);
 
+enum model_name_kind {
+    MODEL_NAME_OTHER,
+    MODEL_NAME_WEIGHTS,
+    MODEL_NAME_TENSORS, /* weights with a table of their tensors (tensor-table.h) */
+};
+
+enum model_name_kind model_name_classify(const char *path);
+
 /* Whether a file has the weights of Mistral's own format, which are mostly the same bytes as those
  * of the other safetensors files in its folder. */
 bool model_file_is_consolidated(const char *path);

@@ -13,11 +13,13 @@
 #include "base/basic/array.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "data/model/listing.h"
+#include "host/compare/compare.h"
+#include "host/compare/read-list.h"
 #include "host/files/path.h"
-#include "host/reads/compare.h"
-#include "host/reads/names.h"
 #include "host/state/compile-caches.h"
 #include "host/state/file-digests.h"
 
@@ -70,6 +72,7 @@ void lookups_done(struct lookups *lookups)
         free(lookup->opened);
         free(lookup->target);
         json_decref(lookup->names);
+        json_decref(lookup->late_names);
         json_decref(lookup->stamp);
         json_decref(lookup->contents);
         free(lookup);
@@ -163,7 +166,7 @@ static struct lookup *add_lookup(struct lookups *lookups, const char *path)
         lookup = allocate(sizeof *lookup);
         lookup->path = text_copy(path);
         lookup->index = (uint32_t)lookups->count;
-        lookup->is_watched = !is_path_of_kernel(lookups, path) && !read_names_is_bytecode(path) &&
+        lookup->is_watched = !is_path_of_kernel(lookups, path) && !file_is_bytecode(path) &&
                              (!mount || mount_choice_includes(&lookups->choice, mount));
         (void)json_object_set_new_nocheck(lookups->indexes, path,
                                           json_integer((json_int_t)lookups->count));
@@ -243,14 +246,28 @@ struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, c
     return lookup;
 }
 
-/* Weights and programs differ throughout if they differ at all, so samples are enough. Caches are
- * not compared. None of them should use up the bytes that are hashed whole. */
+static bool begins_with(int fd, const char magic[static 4])
+{
+    char start[4];
+
+    return pread(fd, start, sizeof start, 0) == sizeof start &&
+           memcmp(start, magic, sizeof start) == 0;
+}
+
+/* Each tensor gets a sample, a download from a hub is named by its checksum, programs differ
+ * throughout if they differ at all, and compile caches are not compared. None of them should use up
+ * the bytes that are hashed whole. */
 static bool are_samples_enough(const char *path, int fd)
 {
-    char start[SELFMAG + 1] = {0};
+    return model_name_classify(path) == MODEL_NAME_TENSORS || file_is_in_hub_model(path) ||
+           begins_with(fd, ELFMAG) ||
+           (compile_cache_contains(path) && !file_is_in_python_packages(path));
+}
 
-    return read_names_is_model(path) || read_names_is_in_known_cache(path) ||
-           (pread(fd, start, SELFMAG, 0) == SELFMAG && text_equal(start, ELFMAG));
+/* torch.save() writes a ZIP archive, whose end has the checksums of its tensors, and is sampled. */
+static bool is_archive_of_weights(const char *path, int fd)
+{
+    return model_name_classify(path) == MODEL_NAME_WEIGHTS && begins_with(fd, "PK\3\4");
 }
 
 static json_t *take_contents(struct lookups *lookups, struct lookup *lookup, int handle)
@@ -266,10 +283,11 @@ static json_t *take_contents(struct lookups *lookups, struct lookup *lookup, int
     if (fd < 0)
         return read_file_unknown();
     is_sampled = is_large && are_samples_enough(lookup->path, fd);
-    (void)json_object_set_new(contents, "stamp", read_file_stamp(fd, lookup->path));
+    (void)json_object_set_new(contents, "stamp", file_describe_stamp(fd, lookup->path));
     if (fingerprint_take(contents, fd, is_large, is_sampled ? &samples : &lookups->budget) < 0)
         return read_file_unknown();
-    if (!is_sampled && json_object_get(contents, "samples"))
+    if (!is_sampled && json_object_get(contents, "samples") &&
+        !is_archive_of_weights(lookup->path, fd))
         (void)json_object_set_new(contents, "timed", json_true());
     return json_incref(contents);
 }
@@ -328,12 +346,26 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
     }
 }
 
+/* Whether the call that is handled may have given a file this time. */
+static bool is_time_of_call(int64_t time, int64_t call)
+{
+    return time > call - CALL_NSEC && time <= call;
+}
+
+static void note_touch(const struct lookups *lookups, struct lookup *lookup)
+{
+    lookup->touched = lookups->now;
+    if (is_time_of_call(lookup->unexplained, lookups->now))
+        lookup->unexplained = 0;
+}
+
 /* As root, SQLite sets the owner of its write-ahead log right after it has opened it. If nothing
  * else is new about the file, its contents are still those that the start has read. */
 void lookups_note_status(struct lookups *lookups, struct lookup *lookup)
 {
+    note_touch(lookups, lookup);
     if (lookup->doubted && lookup->mode && lookup->modified <= lookup->doubted - TICK_NSEC &&
-        lookup->changed > lookups->now - CALL_NSEC && lookup->changed <= lookups->now) {
+        is_time_of_call(lookup->changed, lookups->now)) {
         json_decref(lookup->contents);
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
         lookup->doubted = 0;
@@ -370,7 +402,7 @@ static void note_denial(const struct lookups *lookups, struct lookup *lookup)
 
 bool lookups_need_only_existence(const struct lookups *lookups, const struct lookup *lookup)
 {
-    return python_packages_contain(lookup->path) &&
+    return file_is_in_python_packages(lookup->path) &&
            !(lookups->has_distant_bytecode && text_ends_with(lookup->path, ".py"));
 }
 
@@ -424,6 +456,11 @@ void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t r
 
 void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use)
 {
+    CLEANUP(free_ptr) char *above = path_parent(lookup->path);
+    struct lookup *folder = lookups_find(lookups, *above ? above : "/");
+
+    if (folder)
+        note_touch(lookups, folder);
     if (!(lookup->uses & LOOKUP_OWN))
         lookup->uses |= LOOKUP_OWN | use;
     if (lookup->uses & LOOKUP_READ && !lookup->contents)
@@ -458,10 +495,33 @@ void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t 
     /* Many programs open their log for reading, too, without need. Elsewhere it may be a journal.
      */
     if ((flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC) &&
-        !(flags & O_APPEND && read_names_is_in_log_folder(lookup->path)))
+        !(flags & O_APPEND && file_is_in_log_folder(lookup->path)))
         note_read(lookups, lookup);
     if ((flags & O_ACCMODE) != O_RDONLY && !is_new)
         lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
+}
+
+/* The folder has changed around the time of the call. New names show that by their own times. Any
+ * other change has to be one of the start itself, or else a name may be gone that it has seen. */
+static void doubt_listing(const struct lookups *lookups, struct lookup *lookup, int folder,
+                          const struct name_list *list)
+{
+    json_decref(STEAL_PTR(lookup->stamp));
+    lookup->late_names = json_object();
+    lookup->unexplained = is_time_of_call(lookup->changed, lookup->touched) ? 0 : lookup->changed;
+    for (size_t i = 0; i < list->count; i++) {
+        struct statx st = {0};
+        int64_t born;
+
+        (void)statx(folder, list->names[i],
+                    AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC,
+                    STATX_BTIME | STATX_CTIME, &st);
+        born = convert_file_time(st.stx_mask & STATX_BTIME ? st.stx_btime : st.stx_ctime);
+        if (born > lookups->now - TICK_NSEC)
+            (void)json_object_set_new_nocheck(lookup->late_names, list->names[i], json_true());
+        if (llabs(born - lookup->changed) < TICK_NSEC)
+            lookup->unexplained = 0;
+    }
 }
 
 void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
@@ -475,12 +535,8 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
     folder = file_open_in_root(lookups->root, lookup->path, O_RDONLY | O_DIRECTORY, 0);
     /* A file server or a mounted bucket may show old times for a folder. */
     if (folder >= 0 &&
-        read_marks_report_writes(mount_table_find_path(lookups->choice.mounts, lookup->path))) {
-        lookup->stamp = read_file_stamp(folder, lookup->path);
-        examine_path_again(lookups, lookup);
-        if (has_changed_since_call(lookups, lookup))
-            json_decref(STEAL_PTR(lookup->stamp));
-    }
+        read_marks_report_writes(mount_table_find_path(lookups->choice.mounts, lookup->path)))
+        lookup->stamp = file_describe_stamp(folder, lookup->path);
     r = folder < 0 ? folder
                    : name_list_read_up_to(folder, READ_NAMES_MAXIMUM - lookups->names, &list);
     if (r == -EFBIG)
@@ -496,4 +552,7 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
         lookup->has_modules |= text_ends_with(list.names[i], ".py");
         (void)json_array_append_new(lookup->names, json_string_nocheck(list.names[i]));
     }
+    examine_path_again(lookups, lookup);
+    if (lookup->stamp && has_changed_since_call(lookups, lookup))
+        doubt_listing(lookups, lookup, folder, &list);
 }

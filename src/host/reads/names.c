@@ -16,59 +16,13 @@
 #include "data/copy/digest.h"
 #include "data/model/lookup.h"
 #include "host/files/path.h"
+#include "host/reads/rules.h"
 #include "host/state/compile-caches.h"
 
 enum { TEXT_MAXIMUM = 1 << 20, SETTINGS_MAXIMUM = 64 << 10, NAMES_MAXIMUM = 4096 };
 enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings come first */
 
 #define SEPARATORS " \t\r\n=,:;\"'{}[]()<>|&"
-
-/* These differ between machines of one kind, or change with each run or any new package. */
-static const char *const volatile_files[] = {"/etc/hosts",
-                                             "/etc/hostname",
-                                             "*/resolv.conf",
-                                             "*/machine-id",
-                                             "/etc/passwd",
-                                             "/etc/group",
-                                             "/etc/ld.so.cache",
-                                             "*/gconv-modules.cache",
-                                             "*/os-release",
-                                             "/etc/lsb-release",
-                                             "/etc/debian_version",
-                                             "/run/utmp",
-                                             "/run/systemd/*",
-                                             "/run/udev/*",
-                                             "/run/nvidia*",
-                                             "/run/stasis/*",
-                                             "/var/lib/sss/*",
-                                             "/var/lib/libuuid",
-                                             "/var/lib/libuuid/clock.txt",
-                                             "*.dist-info/RECORD",
-                                             "/var/log/*",
-                                             "*.pid",
-                                             NULL};
-
-static const char *const log_files[] = {"*.log", "*.log.[0-9]*", "*/nohup.out",
-                                        "*/slurm-[0-9]*.out", NULL};
-
-/* A checkpoint or a restore creates these beside the files of a workload, also by means of CRIU. */
-static const char *const names_of_stasis[] = {".stasis-*",         "stasis-earlier.*",
-                                              "link_remap.[0-9]*", "*.cr.[0-9a-f]*.ghost",
-                                              "*.cr_link",         NULL};
-
-/* Only a record that is not complete leaves these out. */
-static const char *const doubtful_files[] = {"*/.git/*", "*/stored_tokens", "*resolv.conf", NULL};
-
-/* Only a start that fills a compile cache reads these, and their updates keep compiled code valid.
- */
-static const char *const system_headers[] = {"/usr/include/*", "/usr/lib/gcc/*",
-                                             "/usr/libexec/gcc/*", NULL};
-
-/* A Python package may have a folder of such a name, too. */
-static const char *const cache_files_but_python[] = {"*/cache/*", "*_cache/*", NULL};
-
-/* Engines keep models in a cache. */
-static const char *const model_files[] = {"*/models--*/*", "*.safetensors", "*.gguf", NULL};
 
 struct read_names read_names_new(int root)
 {
@@ -77,6 +31,7 @@ struct read_names read_names_new(int root)
                                .named = json_object(),
                                .links = json_object(),
                                .caches = json_object(),
+                               .compile_caches = json_object(),
                                .temporaries = json_build("{sb sb}", "/tmp", 1, "/var/tmp", 1)};
 }
 
@@ -86,6 +41,7 @@ void read_names_done(struct read_names *names)
     json_decref(names->named);
     json_decref(names->links);
     json_decref(names->caches);
+    json_decref(names->compile_caches);
     json_decref(names->temporaries);
 }
 
@@ -108,15 +64,27 @@ enum word_role {
     WORD_MENTIONS, /* only its links matter */
     WORD_NAMES,
     WORD_NAMES_CACHE,
+    WORD_NAMES_COMPILE_CACHE,
 };
 
-/* Returns the role of the word that follows, as in `--cache-dir PATH` but not `--no-cache PATH`. */
+/* Returns the role of the word that follows. That is a cache in `--cache-dir PATH` and
+ * `MODEL_CACHE=PATH`, but not in `--use-cache PATH` or `--no-cache-dir PATH`. */
 static enum word_role find_next_role(const char *word)
 {
-    if (text_equal(word, "HF_HOME") || text_is_one_of(word, compile_cache_variables))
-        return WORD_NAMES_CACHE;
-    return strcasestr(word, "cache") && !strchr(word, '/') && !text_starts_with(word, "--no-") &&
-                   !text_starts_with(word, "--enable") && !text_starts_with(word, "--disable")
+    static const char *const keys[] = {"*[cC]ache*[dD]ir",
+                                       "*[cC]ache*[dD]irectory",
+                                       "*[cC]ache*[fF]older",
+                                       "*[cC]ache*[pP]ath",
+                                       "*[cC]ache*[rR]oot",
+                                       "--cache",
+                                       "*CACHE*",
+                                       "HF_HOME",
+                                       NULL};
+
+    if (text_is_one_of(word, compile_cache_variables))
+        return WORD_NAMES_COMPILE_CACHE;
+    return pattern_matches_any(word, keys) && !strpbrk(word, "/.") &&
+                   !text_starts_with(word, "--no-")
                ? WORD_NAMES_CACHE
                : WORD_NAMES;
 }
@@ -134,8 +102,9 @@ static void add_path_word(struct read_names *names, const char *directory, const
                           : text_format("%s/%s", directory[1] ? directory : "", word);
     for (char *end = path + strlen(path) - 1; end > path && *end == '/'; end--)
         *end = 0;
-    if (role == WORD_NAMES_CACHE && strchr(word, '/'))
-        remember_name(names->caches, path, json_true());
+    if (role >= WORD_NAMES_CACHE && strchr(word, '/'))
+        remember_name(role == WORD_NAMES_CACHE ? names->caches : names->compile_caches, path,
+                      json_true());
     real = read_names_resolve(names, path);
     if (!real)
         return;
@@ -238,10 +207,27 @@ static void add_real_folders(const struct read_names *names, json_t *folders)
     }
 }
 
-void read_names_resolve_caches(struct read_names *names)
+static void resolve_named_caches(const struct read_names *names, json_t *caches,
+                                 const char *directory)
 {
-    add_real_folders(names, names->caches);
+    const char *cache;
+    json_t *unused;
+    void *next;
+
+    add_real_folders(names, caches);
+    json_object_foreach_safe(caches, next, cache, unused)
+    {
+        if (!cache[1] || read_names_is_temporary(names, cache) ||
+            (directory && path_is_within(directory, cache)))
+            (void)json_object_del(caches, cache);
+    }
+}
+
+void read_names_resolve_caches(struct read_names *names, const char *directory)
+{
     add_real_folders(names, names->temporaries);
+    resolve_named_caches(names, names->caches, directory);
+    resolve_named_caches(names, names->compile_caches, directory);
 }
 
 /* Returns the value for the path or else for the nearest folder above it, except "/". `*ret_rest`
@@ -269,48 +255,21 @@ char *read_names_find_path(const struct read_names *names, const char *real)
     return text_format("%s%s", link ? json_string_value(link) : "", rest);
 }
 
-static bool is_in_usual_cache(const char *path)
-{
-    return strstr(path, "/.cache/") || text_ends_with(path, "/.cache") ||
-           compile_cache_contains(path);
-}
-
-bool read_names_differ_by_design(const struct read_names *names, const char *real)
+unsigned read_names_find_facts(const struct read_names *names, const char *real)
 {
     const char *rest = NULL;
 
-    if (pattern_matches_any(real, volatile_files) || read_names_is_log(real) ||
-        pattern_matches_any(real, doubtful_files))
-        return true;
-    if (python_packages_contain(real) || read_names_is_model(real) ||
-        (json_object_get(names->named, real) && !json_object_get(names->caches, real)))
-        return false;
-    return is_in_usual_cache(real) || pattern_matches_any(real, system_headers) ||
-           (pattern_matches_any(real, cache_files_but_python) && !text_ends_with(real, ".py")) ||
-           find_nearest_folder(names->caches, real, &rest);
+    return (json_object_get(names->named, real) ? FACT_NAMED : 0) |
+           (find_nearest_folder(names->caches, real, &rest) ? FACT_IN_CACHE : 0) |
+           (find_nearest_folder(names->compile_caches, real, &rest) ? FACT_IN_COMPILE_CACHE : 0);
 }
 
-void read_names_keep_folder(struct read_names *names, const char *folder)
-{
-    const char *cache;
-    json_t *unused;
-    void *next;
-
-    json_object_foreach_safe(names->caches, next, cache, unused)
-    {
-        CLEANUP(free_ptr) char *real = read_names_resolve(names, cache);
-
-        if (real && (!real[1] || path_is_within(folder, real)))
-            (void)json_object_del(names->caches, cache);
-    }
-}
-
-json_t *read_names_list_caches(const struct read_names *names)
+json_t *read_names_list_compile_caches(const struct read_names *names)
 {
     json_t *list = json_array();
 
-    for (void *at = json_object_iter(names->caches); at;
-         at = json_object_iter_next(names->caches, at))
+    for (void *at = json_object_iter(names->compile_caches); at;
+         at = json_object_iter_next(names->compile_caches, at))
         (void)json_array_append_new(list, json_build_name(json_object_iter_key(at)));
     return list;
 }
@@ -336,58 +295,4 @@ bool read_names_lead_to(const struct read_names *names, const char *real)
         if (path_is_within(json_object_iter_key(at), real))
             return true;
     return false;
-}
-
-/* A pattern for the files in a folder also matches the folder then. */
-static bool matches_with_slash(const char *path, const char *const *patterns)
-{
-    CLEANUP(free_ptr) char *folder = text_format("%s/", path);
-
-    return pattern_matches_any(folder, patterns);
-}
-
-bool read_names_is_log(const char *path)
-{
-    return pattern_matches_any(path, log_files);
-}
-
-bool read_names_is_of_stasis(const char *path)
-{
-    return pattern_matches_any(path_name(path), names_of_stasis);
-}
-
-bool read_names_is_in_log_folder(const char *path)
-{
-    return strstr(path, "/log/") || strstr(path, "/logs/");
-}
-
-bool read_names_is_model(const char *path)
-{
-    return pattern_matches_any(path, model_files);
-}
-
-bool read_names_is_bytecode(const char *path)
-{
-    return strstr(path, "/__pycache__/") || text_ends_with(path, "/__pycache__");
-}
-
-bool read_names_is_in_known_cache(const char *path)
-{
-    return !python_packages_contain(path) && is_in_usual_cache(path);
-}
-
-enum read_class read_names_classify(const struct read_names *names, const char *path, bool is_file)
-{
-    const char *rest = NULL;
-
-    if (pattern_matches_any(path, volatile_files))
-        return READ_EXEMPT;
-    if (strstr(path, "/models--"))
-        return READ_DOWNLOAD;
-    if (text_ends_with(path, "/token") || python_packages_contain(path) ||
-        (is_file && json_object_get(names->named, path)))
-        return READ_COUNTS;
-    if (is_in_usual_cache(path) || (names && find_nearest_folder(names->caches, path, &rest)))
-        return is_file && read_names_is_model(path) ? READ_DOWNLOAD : READ_EXEMPT;
-    return matches_with_slash(path, system_headers) ? READ_EXEMPT : READ_COUNTS;
 }

@@ -15,8 +15,10 @@
 #include "base/basic/text.h"
 #include "base/proc/process.h"
 #include "data/model/lookup.h"
-#include "host/reads/compare.h"
+#include "host/compare/compare.h"
+#include "host/compare/read-list.h"
 #include "host/reads/marks.h"
+#include "host/reads/rules.h"
 #include "host/state/file-digests.h"
 
 #define BYTECODE_FOLDER "/__pycache__/"
@@ -142,7 +144,7 @@ static void add_read_file(struct read_record *record, const char *real, int fd, 
     const bool is_module = text_ends_with(real, ".py");
     const char *member = is_module ? "module" : "stamp";
     const json_t *known = json_object_get(record->files, real);
-    json_auto_t *version = is_module ? describe_module_version(st) : read_file_stamp(fd, real);
+    json_auto_t *version = is_module ? describe_module_version(st) : file_describe_stamp(fd, real);
     json_auto_t *entry = NULL;
 
     if (known && (json_equal(version, json_object_get(known, member)) ||
@@ -272,7 +274,7 @@ static void take_module_fingerprint(struct read_record *record, const char *real
         return;
     }
     fd = is_link && !(st.stx_mode & S_IROTH) ? -EACCES : file_reopen(handle);
-    (void)json_object_set_new(entry, "stamp", read_file_stamp(handle, real));
+    (void)json_object_set_new(entry, "stamp", file_describe_stamp(handle, real));
     if (fd >= 0)
         (void)fingerprint_take(entry, fd, st.stx_size > READ_SMALL_BYTES, &record->budget);
 }
@@ -294,6 +296,8 @@ void read_record_hash_modules(struct read_record *record)
 static json_t *describe_read_file(const struct read_record *record, const char *real, json_t *entry)
 {
     static const char *const private_members[] = {"link", "module", "reader", "inherited"};
+    const unsigned facts = FACT_LASTING | FACT_READ | FACT_EXISTS | FACT_FILE |
+                           read_names_find_facts(&record->names, real);
     json_t *described = json_build("{so}", "path", json_build_name(real));
 
     if (json_object_get(entry, "own") || is_own_path(record, real))
@@ -305,7 +309,8 @@ static json_t *describe_read_file(const struct read_record *record, const char *
         (void)json_object_set(described, "path", json_object_get(entry, "link"));
         (void)json_object_set_new(described, "real", json_build_name(real));
     }
-    if (!json_object_get(entry, "inherited") && read_names_differ_by_design(&record->names, real))
+    if (!json_object_get(entry, "inherited") &&
+        path_rule_choose(real, facts).demand == DEMAND_NOTHING)
         (void)json_object_set_new(described, "exempt", json_true());
     return described;
 }
@@ -316,7 +321,7 @@ json_t *read_record_describe(struct read_record *record)
     const char *real;
     void *next;
 
-    read_names_resolve_caches(&record->names);
+    read_names_resolve_caches(&record->names, NULL);
     read_record_hash_modules(record);
     json_object_foreach_safe(record->files, next, real, entry)
         follow_file_link(record, real, entry);

@@ -12,6 +12,9 @@
 #include "data/model/fingerprint.h"
 #include "host/reads/names.h"
 
+/* It stays in memory as long as its workload runs. */
+enum { READ_LASTING_FILES_MAXIMUM = 131072 };
+
 struct read_record {
     struct read_names names;
     const struct mount_table *mounts; /* borrowed */

@@ -17,6 +17,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/basic/fault.h"
 #include "base/basic/file.h"
 #include "base/basic/ipc-document.h"
 #include "base/basic/ipc.h"
@@ -25,8 +26,9 @@
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 #include "base/proc/process.h"
-#include "host/reads/compare.h"
+#include "host/compare/read-list.h"
 #include "host/reads/record.h"
+#include "host/reads/rules.h"
 #include "host/reads/start-record.h"
 #include "host/records/workloads.h"
 
@@ -148,9 +150,12 @@ static void end_start_record(struct recorder *recorder)
     files = json_object_get(start, "files");
     for (size_t i = 0; i < json_array_size(files); i++) {
         json_t *entry = json_array_get(files, i);
+        CLEANUP(free_ptr) char *real = read_file_real_path(entry);
+        const unsigned facts = (unsigned)json_integer_value(json_object_get(entry, "facts"));
 
-        if (!json_object_get(entry, "exempt") && !json_object_get(entry, "own") &&
-            !json_object_get(entry, "unopened"))
+        (void)json_object_del(entry, "facts");
+        if (facts & FACT_READ && !(facts & FACT_OWN) &&
+            path_rule_choose(real, facts).demand != DEMAND_NOTHING)
             (void)json_array_append(kept, entry);
     }
     if (!files || json_array_size(kept) > READ_LASTING_FILES_MAXIMUM)
@@ -180,6 +185,20 @@ static void answer_checkpoint(struct recorder *recorder)
     ipc_document_send(recorder->session, list);
 }
 
+/* Returns false if the socket has ended instead. */
+static bool note_late_beginning(struct recorder *recorder, int socket)
+{
+    char byte;
+
+    if (ipc_receive(socket, &byte, sizeof byte, NULL, 0, 0) <= 0)
+        return false;
+    if (recorder->start)
+        (void)error_set(&recorder->start->lookups.problem, "reads-unknown", 0,
+                        "The recorder was not ready when the program began");
+    close_fd(&recorder->events);
+    return true;
+}
+
 static void record_until_end(struct recorder *recorder, int socket)
 {
     for (bool pauses = false;;) {
@@ -200,7 +219,7 @@ static void record_until_end(struct recorder *recorder, int socket)
             lookups_hash_modules(&start->lookups, clock_now_usec() + HASHING_USEC);
         else if (ready == 0 && !pauses)
             read_record_hash_modules(&recorder->record);
-        if (waits[0].revents)
+        if (waits[0].revents && !note_late_beginning(recorder, socket))
             return;
         pauses = waits[1].revents != 0;
         if (pauses || waits[2].revents)
@@ -269,6 +288,7 @@ static int run_recorder(int socket, void *context)
     if (recorder.listener < 0 || (recorder.events < 0 && !plan->traces_start) ||
         find_watched_workload(&recorder, socket, &process) < 0)
         return 1;
+    (void)fault_point("recorder-begin", NULL);
     recorder.record = read_record_new(recorder.root, &recorder.mounts);
     recorder.choice =
         (struct mount_choice){&recorder.mounts, plan->shm, plan->watches, plan->context};
@@ -319,8 +339,9 @@ void recorder_attach(int socket, pid_t pid, int earlier)
     char byte;
 
     if (process_open(pid, &directory, NULL) == 0 &&
-        ipc_send(socket, "", 1, (const int[]){directory, earlier}, earlier < 0 ? 1 : 2) == 0)
-        (void)ipc_receive(socket, &byte, sizeof byte, NULL, 0, ATTACH_TIMEOUT_MSEC);
+        ipc_send(socket, "", 1, (const int[]){directory, earlier}, earlier < 0 ? 1 : 2) == 0 &&
+        ipc_receive(socket, &byte, sizeof byte, NULL, 0, ATTACH_TIMEOUT_MSEC) <= 0)
+        (void)ipc_send(socket, "", 1, NULL, 0); /* for note_late_beginning() */
 }
 
 void recorder_stop(int socket)

@@ -40,9 +40,10 @@ struct leaf recorder_start_for_workload(const char *state, const char *name, boo
  * workload ends its trace, and keeps only the record of the files that are read. */
 int recorder_keep_tracing(const char *state, const char *name);
 
-/* Lets it watch a process and its mount namespace, and waits until it does. It may
- * be called from another pid namespace, with a pid of that. `earlier`: for a restored workload, the
- * open READ_FILES_NAME of its snapshot; else -1. */
+/* Lets it watch a process and its mount namespace, and waits until it does. If that takes
+ * seconds, the recorder gives its record up. It may be called from another pid namespace, with a
+ * pid of that. `earlier`: for a restored workload, the open READ_FILES_NAME of its snapshot; else
+ * -1. */
 void recorder_attach(int socket, pid_t pid, int earlier);
 
 /* Ends it, and waits a moment for that, so that it keeps no file system busy. Accepts -1. */

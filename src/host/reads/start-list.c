@@ -1,14 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides what a later start has to find at each path of a start's record. That is what this start
- * has found there, or else what it has left there. */
+/* Describes each path of a start's record: its facts (rules.h), and what the start has found or
+ * left there, as far as the rules will ask for that. */
+#include <fcntl.h>
 #include <string.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file-kinds.h"
+#include "base/basic/file.h"
 #include "base/basic/json-build.h"
+#include "base/basic/pattern.h"
 #include "base/basic/text.h"
+#include "host/compare/compare.h"
+#include "host/compare/folders.h"
+#include "host/compare/library-cache.h"
+#include "host/compare/read-list.h"
 #include "host/files/path.h"
-#include "host/reads/compare-paths.h"
-#include "host/reads/compare.h"
+#include "host/reads/rules.h"
 #include "host/reads/start-record.h"
 #include "host/reads/temporary-uses.h"
 
@@ -17,8 +24,8 @@ struct start_list {
     const struct read_names *names;
     const char *directory; /* the working directory */
     json_t *files, *paths;
-    json_t *own_names; /* for each folder, those in it that the start has written */
-    json_t *present;   /* for each folder, the files in it that have only to exist */
+    json_t *free_names; /* for each folder, those in it that may come and go */
+    json_t *present;    /* for each folder, the files in it that have only to exist */
     const struct temporary_uses *temporary;
 };
 
@@ -43,233 +50,253 @@ static bool is_below_own_folder(const struct lookups *lookups, const struct look
     return false;
 }
 
-static bool is_own_lookup(const struct lookups *lookups, const struct lookup *lookup)
-{
-    return has_use(lookup, LOOKUP_OWN) || is_below_own_folder(lookups, lookup);
-}
-
-/* Whether the start has looked for it, by its name or by listing its folder, as a database does for
- * its journals. Python lists the folders of its modules without regard to other files, a logger
- * lists that of its logs, and a compiler lists the temporary folder. */
-static bool is_looked_for(const struct start_list *list, const struct lookup *lookup)
+/* Python lists the folders of its modules without regard to other files, a logger lists that of its
+ * logs, and a compiler lists the temporary folder. */
+static bool is_found_by_listing(const struct start_list *list, const struct lookup *lookup)
 {
     CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
     const struct lookup *folder = lookups_find(list->lookups, parent);
 
-    if (has_use(lookup, LOOKUP_MISSED))
-        return true;
-    return has_use(lookup, LOOKUP_OWN) && folder && folder->names && !folder->has_modules &&
+    return folder && folder->names && !folder->has_modules &&
            !read_names_is_temporary(list->names, parent) && !text_equal(parent, list->directory) &&
-           !read_names_is_in_log_folder(lookup->path);
+           !file_is_in_log_folder(lookup->path);
 }
 
-static enum read_class classify_lookup(const struct start_list *list, const struct lookup *lookup,
-                                       bool is_own)
+static unsigned gather_facts(const struct start_list *list, const struct lookup *lookup)
 {
-    const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
+    const bool is_moved = is_below_own_folder(list->lookups, lookup);
+    const bool is_own = is_moved || has_use(lookup, LOOKUP_OWN);
+    const bool is_missed = has_use(lookup, LOOKUP_MISSED);
+    const bool was_there = lookup->contents && !is_moved && !(is_missed && is_own);
+    const bool is_empty_folder =
+        json_array_size(lookup->names) == 0 && !json_object_get(list->present, lookup->path);
 
-    /* A log that the start reads or looks for may be its journal. */
-    if (read_names_is_log(lookup->path) && !is_read && !is_looked_for(list, lookup))
-        return READ_EXEMPT;
-    if (is_own && text_ends_with(lookup->path, ".lock"))
-        return READ_EXEMPT;
-    return read_names_classify(list->names, lookup->path, S_ISREG(lookup->mode));
+    return read_names_find_facts(list->names, lookup->path) | (was_there ? FACT_READ : 0) |
+           (is_own ? FACT_OWN : 0) | (is_missed ? FACT_MISSED : 0) |
+           (!was_there && has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK) ? FACT_READ_BACK : 0) |
+           (has_use(lookup, LOOKUP_APPENDED) ? FACT_APPENDED : 0) |
+           (lookup->bytes > 0 && lookup->modified >= list->lookups->since ? FACT_GROWN : 0) |
+           (has_use(lookup, LOOKUP_OWN) && is_found_by_listing(list, lookup) ? FACT_LISTED : 0) |
+           (is_empty_folder && json_object_get(list->temporary->folders, lookup->path)
+                ? FACT_ENSURED
+                : 0) |
+           (lookup->mode ? FACT_EXISTS : 0) | (S_ISREG(lookup->mode) ? FACT_FILE : 0) |
+           (S_ISLNK(lookup->mode) ? FACT_LINK : 0);
 }
 
+/* A name that is newer than the listing is left out, so that a restore finds it new. */
 static void add_listed_names(const struct start_list *list, const struct lookup *folder,
-                             json_t *entry)
+                             unsigned facts, json_t *entry)
 {
-    json_t *names, *own = json_object_get(list->own_names, folder->path);
     json_t *filter = json_object_get(list->temporary->filters, folder->path);
+    json_auto_t *needed = json_array(), *allowed = json_array();
 
     if (read_names_is_temporary(list->names, folder->path) && !filter)
         return;
     (void)json_object_update(entry, filter);
-    names = json_array();
     for (size_t i = 0; i < json_array_size(folder->names); i++) {
         const char *name = json_string_value(json_array_get(folder->names, i));
         CLEANUP(free_ptr)
         char *path = text_format("%s/%s", folder->path[1] ? folder->path : "", name);
         const struct lookup *lookup = lookups_find(list->lookups, path);
 
-        if (!lookup || !has_use(lookup, LOOKUP_OWN))
-            (void)json_array_append_new(names, json_build_name(name));
+        if ((lookup && has_use(lookup, LOOKUP_OWN)) ||
+            (!(facts & FACT_OWN) && json_object_get(folder->late_names, name)))
+            continue;
+        (void)json_array_append_new(
+            path_is_cached(path, read_names_find_facts(list->names, path)) ? allowed : needed,
+            json_build_name(name));
     }
-    (void)json_object_set_new(entry, "names", names);
+    (void)json_array_extend(allowed, json_object_get(list->free_names, folder->path));
+    (void)json_object_set(entry, "names", needed);
     (void)json_object_set(entry, "stamp", folder->stamp);
-    if (own)
-        (void)json_object_set(entry, "written", own);
+    if (json_array_size(allowed) > 0)
+        (void)json_object_set(entry, "written", allowed);
+    if (folder->unexplained && !(facts & FACT_OWN))
+        (void)json_object_set_new(entry, "doubted", json_true());
 }
 
-/* Returns NULL if nothing is expected. */
+/* Without the contents of a file. Returns NULL if nothing is expected. */
 static json_t *describe_path(const struct start_list *list, const struct lookup *lookup,
-                             bool is_own)
+                             unsigned facts)
 {
-    const bool is_missed = has_use(lookup, LOOKUP_MISSED) && !is_own;
-    const char *type = read_path_type(is_missed ? 0 : lookup->mode);
+    const bool is_own = facts & FACT_OWN;
     json_t *entry;
 
-    /* It is a socket, a pipe or a device, or it was temporary. */
-    if (text_equal(type, READ_TYPE_NONE) && !is_missed &&
-        (lookup->mode || (is_own && !has_use(lookup, LOOKUP_MISSED | LOOKUP_REMOVED))))
+    if (facts & FACT_MISSED && !is_own)
+        return json_build("{ss}", "type", READ_TYPE_NONE);
+    if (lookup->mode && !folder_name_is_stored(lookup->mode))
         return NULL;
-    /* The start has only made sure that the name of its temporary file was free. */
-    if (has_use(lookup, LOOKUP_OWN) && !lookup->mode && !has_use(lookup, LOOKUP_REMOVED) &&
-        read_names_find_temporary(list->names, lookup->path))
-        return NULL;
-    /* Another program has removed it before it could be looked at, so nothing may match. */
-    if (!lookup->mode && !is_missed && !is_own)
-        type = READ_TYPE_UNKNOWN;
-    entry = json_build("{ss}", "type", type);
-    if (lookup->target && !is_missed)
+    /* Another program has removed it before it could be looked at. */
+    if (!lookup->mode && !is_own)
+        return json_build("{ss}", "type", READ_TYPE_UNKNOWN);
+    /* In a temporary folder, the start has only made sure that the name of its file was free. */
+    if (!lookup->mode)
+        return has_use(lookup, LOOKUP_REMOVED) ||
+                       (facts & FACT_MISSED &&
+                        !(has_use(lookup, LOOKUP_OWN) &&
+                          read_names_find_temporary(list->names, lookup->path)))
+                   ? json_build("{ss}", "type", READ_TYPE_NONE)
+                   : NULL;
+    entry = json_build("{ss}", "type",
+                       S_ISDIR(lookup->mode) ? READ_TYPE_FOLDER
+                       : facts & FACT_LINK   ? READ_TYPE_LINK
+                                             : READ_TYPE_FILE);
+    if (lookup->target)
         (void)json_object_set_new(entry, "target", json_build_name(lookup->target));
-    if (has_use(lookup, LOOKUP_DENIED) && lookup->mode)
+    if (has_use(lookup, LOOKUP_DENIED))
         (void)json_object_set_new(entry, "rights",
-                                  read_path_rights(lookup->mode, lookup->owner, lookup->group));
+                                  file_describe_rights(lookup->mode, lookup->owner, lookup->group));
     if (lookup->names && S_ISDIR(lookup->mode))
-        add_listed_names(list, lookup, entry);
+        add_listed_names(list, lookup, facts, entry);
     (void)json_object_set(entry, "present", json_object_get(list->present, lookup->path));
     return entry;
 }
 
-static void set_entry_flag(json_t *entry, const char *name, bool is_set)
+/* Returns a new object that says for the name of each library whether the start has found one. */
+static json_t *list_wanted_libraries(const struct lookups *lookups)
 {
-    if (is_set)
-        (void)json_object_set_new(entry, name, json_true());
+    json_t *wanted = json_object();
+
+    for (size_t i = 0; i < lookups->count; i++) {
+        const struct lookup *lookup = lookups->all[i];
+        const char *name = path_name(lookup->path);
+
+        if (lookup->uses && fnmatch("lib*.so*", name, 0) == 0 &&
+            !json_is_true(json_object_get(wanted, name)))
+            (void)json_object_set_new(wanted, name, json_boolean(lookup->mode));
+    }
+    return wanted;
 }
 
-static void add_list_entry(const struct start_list *list, const struct lookup *lookup,
-                           json_t *entry, enum read_class class, bool is_own)
+static bool has_used_one_of(struct lookups *lookups, const json_t *paths)
 {
-    const bool is_file = !json_object_get(entry, "type");
-    const bool has_link = is_file && lookup->opened && class != READ_DOWNLOAD;
+    for (size_t i = 0; i < json_array_size(paths); i++) {
+        CLEANUP(free_ptr) char *path = json_read_name(json_array_get(paths, i));
+        const struct lookup *lookup = path ? lookups_resolve(lookups, "/", path, false) : NULL;
 
-    (void)json_object_set_new(entry, "path",
-                              json_build_name(has_link ? lookup->opened : lookup->path));
-    if (has_link)
-        (void)json_object_set_new(entry, "real", json_build_name(lookup->path));
-    /* A download may be missing, or more complete, and is otherwise compared. */
-    set_entry_flag(entry, "optional", class == READ_DOWNLOAD);
-    /* Without such a folder, the start would create an empty one. So does a restore. */
-    set_entry_flag(entry, "optional",
-                   json_object_get(list->temporary->folders, lookup->path) &&
-                       json_array_size(json_object_get(entry, "names")) == 0 &&
-                       !json_object_get(entry, "present"));
-    set_entry_flag(entry, "exempt",
-                   class == READ_EXEMPT || (class == READ_DOWNLOAD && !is_file && !lookup->target));
-    set_entry_flag(entry, "own", is_own);
-    set_entry_flag(entry, "unread",
-                   is_own && !has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK) &&
-                       !is_looked_for(list, lookup));
-    (void)json_array_append_new(is_file ? list->files : list->paths, entry);
+        if (lookup && lookup->uses)
+            return true;
+    }
+    return false;
 }
 
-/* A later start finds what this one has left. Returns NULL if the contents don't matter. */
-static json_t *describe_own_file(const struct start_list *list, struct lookup *lookup,
-                                 enum read_class class)
+/* The loader has asked the cache for the libraries that it has found there, or nowhere. */
+static json_t *describe_library_cache(struct lookups *lookups, struct lookup *lookup)
 {
-    const bool is_read = has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
-    const bool is_missed = has_use(lookup, LOOKUP_MISSED);
-    const bool is_appended = has_use(lookup, LOOKUP_APPENDED) && !is_missed;
-    const bool is_log = is_appended && !is_read && !is_looked_for(list, lookup);
-    json_auto_t *contents = lookups_renew(list->lookups, lookup, class != READ_EXEMPT && !is_log);
-    json_t *entry;
+    CLEANUP(close_fd) int handle = file_open_in_root(lookups->root, lookup->path, O_PATH, 0);
+    json_auto_t *cache = library_cache_read(handle), *wanted = list_wanted_libraries(lookups);
+    json_auto_t *now = lookups_hash_unchanged(lookups, lookup), *libraries = json_object();
+    json_t *is_found;
+    const char *name;
 
-    if (!S_ISREG(lookup->mode) || (class == READ_EXEMPT && !is_read))
-        return NULL;
-    /* Nothing shows what the program does when it finds the file, as with a mark of the first
-     * start. */
-    if (class == READ_COUNTS && is_missed && !is_read)
+    if (!has_use(lookup, LOOKUP_OWN) &&
+        !json_equal(json_object_get(now, "digest"), json_object_get(lookup->contents, "digest")))
         return json_build("{ss}", "type", READ_TYPE_UNKNOWN);
-    if (!is_appended || !is_read || lookup->bytes == 0 || lookup->modified < list->lookups->since)
-        return json_incref(contents);
-    /* A later start would append to it again, and read more. */
-    entry = read_file_unknown();
-    set_entry_flag(entry, "rewritten", true);
-    return entry;
+    json_object_foreach(wanted, name, is_found)
+    {
+        json_t *paths = json_object_get(cache, name);
+
+        if (!json_is_true(is_found) || has_used_one_of(lookups, paths))
+            (void)json_object_set_new(libraries, name, paths ? json_incref(paths) : json_array());
+    }
+    return json_build("{ss sO sO*}", "type", READ_TYPE_FILE, "libraries", libraries, "stamp",
+                      json_object_get(now, "stamp"));
+}
+
+/* Returns NULL if the contents don't matter. */
+static json_t *describe_contents(const struct start_list *list, struct lookup *lookup,
+                                 unsigned facts)
+{
+    const enum path_demand demand = path_rule_choose(lookup->path, facts).demand;
+
+    if (demand == DEMAND_LIBRARIES)
+        return describe_library_cache(list->lookups, lookup);
+    if (demand == DEMAND_NEVER)
+        return facts & (FACT_READ | FACT_READ_BACK) ? read_file_unknown()
+                                                    : json_build("{ss}", "type", READ_TYPE_UNKNOWN);
+    if (demand == DEMAND_AS_LEFT)
+        return facts & FACT_FILE ? lookups_renew(list->lookups, lookup, true) : NULL;
+    if (facts & FACT_READ)
+        return json_copy(lookup->contents);
+    if (facts & FACT_READ_BACK && facts & FACT_FILE)
+        return json_object();
+    /* Its size or time has mattered, as for make. Other machines have other times. */
+    if (demand == DEMAND_AS_FOUND && facts & FACT_FILE &&
+        !lookups_need_only_existence(list->lookups, lookup) &&
+        !has_use(lookup, LOOKUP_MISSED | LOOKUP_DENIED))
+        return lookups_hash_unchanged(list->lookups, lookup);
+    return NULL;
 }
 
 static void add_lookup_to_list(const struct start_list *list, struct lookup *lookup)
 {
-    const bool is_own = is_own_lookup(list->lookups, lookup);
-    const enum read_class class = classify_lookup(list, lookup, is_own);
-    /* It was there before the start, unless the start has moved it there with its folder. */
-    const bool was_read = lookup->contents && !is_below_own_folder(list->lookups, lookup) &&
-                          !(has_use(lookup, LOOKUP_MISSED) && is_own);
-    json_t *entry = NULL;
+    const unsigned facts = gather_facts(list, lookup);
+    json_t *entry = describe_contents(list, lookup, facts);
+    bool is_file, has_link;
 
-    if (was_read) {
-        /* If it was missing first, another program has created it during the start. */
-        entry = has_use(lookup, LOOKUP_MISSED) ? read_file_unknown() : json_copy(lookup->contents);
-        set_entry_flag(entry, "rewritten", is_own);
-    } else if (is_own) {
-        entry = describe_own_file(list, lookup, class);
-    } else if (class == READ_COUNTS && S_ISREG(lookup->mode) &&
-               !lookups_need_only_existence(list->lookups, lookup) &&
-               !has_use(lookup, LOOKUP_MISSED | LOOKUP_DENIED)) {
-        /* Its size or time has mattered, as for make. Other machines have other times. */
-        entry = lookups_hash_unchanged(list->lookups, lookup);
-        set_entry_flag(entry, "unopened", true);
-    }
+    entry = entry ? entry : describe_path(list, lookup, facts);
     if (!entry)
-        entry = describe_path(list, lookup, is_own);
-    if (entry)
-        add_list_entry(list, lookup, entry, class, is_own);
+        return;
+    is_file = !json_object_get(entry, "type");
+    has_link = is_file && lookup->opened && !file_is_in_hub_model(lookup->path);
+    (void)json_object_set_new(entry, "path",
+                              json_build_name(has_link ? lookup->opened : lookup->path));
+    if (has_link)
+        (void)json_object_set_new(entry, "real", json_build_name(lookup->path));
+    (void)json_object_set_new(entry, "facts", json_integer(facts));
+    (void)json_array_append_new(is_file ? list->files : list->paths, entry);
 }
 
-static void append_to_folder(json_t *folders, const char *folder, const char *path)
+static void append_to_folder(json_t *folders, const char *path)
 {
+    CLEANUP(free_ptr) char *parent = path_parent(path);
+    const char *folder = *parent ? parent : "/";
+
     if (!json_object_get(folders, folder))
         (void)json_object_set_new_nocheck(folders, folder, json_array());
     (void)json_array_append_new(json_object_get(folders, folder), json_build_name(path_name(path)));
 }
 
-/* There can be many such files, so they are only names in the entry of their folder. Returns that
- * folder, or NULL if the file needs an entry of its own. */
-static const struct lookup *find_folder_of_present_file(const struct start_list *list,
-                                                        const struct lookup *lookup)
+/* There can be many such files, so they are only names in the entry of their folder. */
+static bool has_only_to_exist(const struct start_list *list, const struct lookup *lookup)
 {
     CLEANUP(free_ptr) char *parent = NULL;
     const struct lookup *folder;
 
     if (lookup->uses != LOOKUP_FOUND || !S_ISREG(lookup->mode) ||
         !lookups_need_only_existence(list->lookups, lookup))
-        return NULL;
+        return false;
     parent = path_parent(lookup->path);
     folder = lookups_find(list->lookups, parent);
-    return folder && folder->is_watched && S_ISDIR(folder->mode) &&
-                   !is_own_lookup(list->lookups, folder)
-               ? folder
-               : NULL;
-}
-
-static void collect_own_names(const struct start_list *list, struct lookup *lookup)
-{
-    CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
-    const char *folder = *parent ? parent : "/";
-
-    json_decref(lookups_renew(list->lookups, lookup, false));
-    if (lookup->mode)
-        append_to_folder(list->own_names, folder, lookup->path);
+    return folder && folder->is_watched && S_ISDIR(folder->mode) && !has_use(folder, LOOKUP_OWN) &&
+           !is_below_own_folder(list->lookups, folder);
 }
 
 static void add_all_lookups(const struct start_list *list)
 {
     const struct lookups *lookups = list->lookups;
-    CLEANUP(free_ptr) bool *is_added = allocate(lookups->count + 1);
+    const size_t count = lookups->count; /* describe_library_cache() adds more */
+    CLEANUP(free_ptr) bool *is_added = allocate(count + 1);
+    json_t *caches = list->names->caches;
 
-    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++) {
+    for (void *at = json_object_iter(caches); at; at = json_object_iter_next(caches, at))
+        append_to_folder(list->free_names, json_object_iter_key(at));
+    for (size_t i = 0; !lookups->problem.code && i < count; i++) {
         struct lookup *lookup = lookups->all[i];
-        const struct lookup *folder =
-            lookup->is_watched ? find_folder_of_present_file(list, lookup) : NULL;
+        const bool is_own = has_use(lookup, LOOKUP_OWN);
 
-        if (lookup->is_watched && has_use(lookup, LOOKUP_OWN))
-            collect_own_names(list, lookup);
-        if (folder)
-            append_to_folder(list->present, folder->path, lookup->path);
-        is_added[i] = folder != NULL;
+        if (!lookup->is_watched)
+            continue;
+        if (is_own || (lookup->uses && is_below_own_folder(lookups, lookup)))
+            json_decref(lookups_renew(list->lookups, lookup, false));
+        if (is_own && lookup->mode)
+            append_to_folder(list->free_names, lookup->path);
+        is_added[i] = has_only_to_exist(list, lookup);
+        if (is_added[i])
+            append_to_folder(list->present, lookup->path);
     }
-    for (size_t i = 0; !lookups->problem.code && i < lookups->count; i++) {
+    for (size_t i = 0; !lookups->problem.code && i < count; i++) {
         struct lookup *lookup = lookups->all[i];
 
         if (lookup->is_watched && !is_added[i] &&
@@ -280,20 +307,19 @@ static void add_all_lookups(const struct start_list *list)
 
 json_t *start_record_describe(struct start_record *record, struct read_names *names)
 {
-    json_auto_t *files = json_array(), *paths = json_array(), *own_names = json_object();
+    json_auto_t *files = json_array(), *paths = json_array(), *free_names = json_object();
     json_auto_t *present = json_object();
     CLEANUP(temporary_uses_done) struct temporary_uses temporary = {0};
     struct lookups *lookups = &record->lookups;
-    const struct start_list list = {lookups, names,     record->directory, files,
-                                    paths,   own_names, present,           &temporary};
+    const struct start_list list = {lookups, names,      record->directory, files,
+                                    paths,   free_names, present,           &temporary};
 
     start_record_update(record);
     if (!lookups->problem.code && !record->has_executed)
         (void)error_set(&lookups->problem, "reads-unknown", 0,
                         "The trace has missed the beginning of the start");
     if (!lookups->problem.code) {
-        read_names_resolve_caches(names);
-        read_names_keep_folder(names, record->directory);
+        read_names_resolve_caches(names, record->directory);
         lookups_hash_modules(lookups, UINT64_MAX);
         temporary = temporary_uses_find(lookups, names, record->directory);
         add_all_lookups(&list);
@@ -306,8 +332,8 @@ json_t *start_record_describe(struct start_record *record, struct read_names *na
 
         return json_build("{ss}", "problem", message);
     }
-    return json_build("{sO sO so so so}", "files", files, "paths", paths, "folders",
+    return json_build("{sO sO so so so sO*}", "files", files, "paths", paths, "folders",
                       temporary_uses_list_folders(&temporary), "caches",
-                      read_names_list_caches(names), "directory",
-                      json_build_name(record->directory));
+                      read_names_list_compile_caches(names), "directory",
+                      json_build_name(record->directory), "services", record->services);
 }

@@ -30,14 +30,8 @@ void start_record_free(struct start_record *record);
 void start_record_update(struct start_record *record);
 
 /* Returns a new object like READ_FILES_NAME (docs/internals/snapshot-format.md), or one with only
- * the text "problem". It has "directory" and "caches" in place of "exempt". Its list "folders" has
- * the temporary folders that the start would have created if they had been missing. Its entries may
- * have these further members:
- *
- *     exempt    it does not count
- *     own       the start has created, changed or removed it
- *     rewritten it is own, and its fingerprint is of the contents that the start has read before
- *     unopened  the start has only looked at it
- *     unread    it is own, and the start has neither read it nor looked for it
- */
+ * the text "problem". It has "directory", "services", and "caches" in place of "exempt". Its list
+ * "folders" has the temporary folders that the start would have created if they had been missing.
+ * It also has the entries that don't count. Each has "facts" (rules.h) in place of the members that
+ * follow from those. */
 json_t *start_record_describe(struct start_record *record, struct read_names *names);

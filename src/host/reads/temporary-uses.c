@@ -9,6 +9,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "host/files/path.h"
+#include "host/reads/rules.h"
 
 enum { ENDINGS_MAXIMUM = 16 }; /* with more, all names count */
 
@@ -39,6 +40,13 @@ static void add_counted_ending(json_t *filter, const char *name)
         endings, json_build_name(dot && json_array_size(endings) < ENDINGS_MAXIMUM ? dot : ""));
 }
 
+static bool does_file_count(const struct read_names *names, const struct lookup *file)
+{
+    const unsigned facts = FACT_READ | FACT_FILE | read_names_find_facts(names, file->path);
+
+    return path_rule_choose(file->path, facts).demand != DEMAND_NOTHING;
+}
+
 /* `file` has been read, and the first `length` bytes of its path are a temporary folder. If the
  * start has first used the name in that folder after listing it, and no argument or variable has
  * that name, it is probably from the listing. Then others of its kind would be read, too. */
@@ -58,8 +66,7 @@ static void note_temporary_read(const struct temporary_uses *uses, const struct 
     if (!*end && text_ends_with(name, ".py"))
         (void)json_object_set_new(obtain_filter(uses, folder_path), "modules", json_true());
     if (top->index < folder->listed_at || top->uses & LOOKUP_ENSURED ||
-        json_object_get(judged, top_path) ||
-        read_names_classify(names, file->path, true) == READ_EXEMPT)
+        json_object_get(judged, top_path) || !does_file_count(names, file))
         return;
     (void)json_object_set_new_nocheck(judged, top_path, json_true());
     if (!read_names_lead_to(names, top_path))
@@ -75,8 +82,7 @@ static void note_temporary_file(const struct temporary_uses *uses, const struct 
     const struct lookup *folder = lookups_find(lookups, parent);
 
     if (folder && folder->names && read_names_is_temporary(names, parent) &&
-        find_ending(path_name(file->path)) &&
-        read_names_classify(names, file->path, true) != READ_EXEMPT)
+        find_ending(path_name(file->path)) && does_file_count(names, file))
         add_counted_ending(obtain_filter(uses, parent), path_name(file->path));
 }
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/state/compile-caches.h"
 
-#include <string.h>
-
 #include "base/basic/cleanup.h"
 #include "base/basic/pattern.h"
 #include "base/basic/text.h"
@@ -17,13 +15,15 @@ static const char *const usual_folders[] = {
     /* cuDNN's front end, which uses $TMPDIR if it can't write to ~/.cache */
     "*cache/cudnn_frontend/*", "*/cudnn_frontend_compiled_plans*/*", "*/cudnn_gemm_kernel_cache*/*",
     /* DeepGEMM, and its variant from TensorRT-LLM in FlashInfer */
-    "*/.deep_gemm/*", "*/.tensorrt_llm/", "*/.tensorrt_llm/cache/*",
+    "*/.deep_gemm/*", "*/deep_gemm/cache/*", "*/deep_gemm/tmp/*", "*/.tensorrt_llm/",
+    "*/.tensorrt_llm/cache/*",
     /* FlashInfer, with the results of its autotuner */
-    "*cache/flashinfer/*", "*/flashinfer/*/cached_ops/*", "*cache/b12x/*",
+    "*cache/flashinfer/*", "*/flashinfer/*/cached_ops/*", "*/flashinfer_autotune_cache/*",
+    "*cache/b12x/*",
     /* Humming */
     "*/.humming/*",
-    /* PyTorch's Inductor */
-    "*/torchinductor_*/*", "*/inductor_cache/*",
+    /* PyTorch's Inductor, and the kernels that it compiles with NVRTC */
+    "*/torchinductor_*/*", "*/inductor_cache/*", "*cache/torch/kernels/*",
     /* SGLang */
     "*cache/sglang/*",
     /* TileLang and TVM */
@@ -31,7 +31,7 @@ static const char *const usual_folders[] = {
     /* Triton */
     "*/.triton/*", "*/triton_cache/*",
     /* vLLM, wherever VLLM_CACHE_ROOT is, and the attention kernels that come with it */
-    "*/torch_compile_cache/*", "*/modelinfos/*", "*cache/minfer/*", NULL};
+    "*/torch_compile_cache/*", "*/modelinfos/vllm-*", "*cache/minfer/*", NULL};
 
 const char *const compile_cache_variables[] = {"B12X_COMPILE_CACHE_DIR",
                                                "CUDA_CACHE_PATH",
@@ -59,10 +59,4 @@ bool compile_cache_contains(const char *path)
     CLEANUP(free_ptr) char *folder = text_format("%s/", path);
 
     return pattern_matches_any(folder, usual_folders);
-}
-
-bool python_packages_contain(const char *path)
-{
-    return strstr(path, "/site-packages/") || strstr(path, "/dist-packages/") ||
-           text_ends_with(path, "/site-packages") || text_ends_with(path, "/dist-packages");
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The folders in which engines and their compilers keep what they have built from installed
- * sources. Their files don't count for a start (host/reads/names.h), and the libraries among them
+ * sources. Their files don't count for a start (host/reads/rules.h), and the libraries among them
  * are compiled kernels (compiled-kernels.h). A further cache needs only an entry in this module.
  */
 #pragma once
@@ -13,7 +13,3 @@ extern const char *const compile_cache_variables[];
 
 /* Whether a path without links is such a folder at its usual location, or is below one. */
 bool compile_cache_contains(const char *path);
-
-/* Whether a path is a folder of installed Python packages, or is below one. Poetry and uv keep
- * whole environments in a cache, so these count even there. */
-bool python_packages_contain(const char *path);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
@@ -42,7 +43,7 @@ static bool is_in_kernel_cache(const char *path, json_t *folders)
 
     for (void *at = json_object_iter(folders); at; at = json_object_iter_next(folders, at))
         found |= path_is_within(path, json_object_iter_key(at));
-    return found && !python_packages_contain(path);
+    return found && !file_is_in_python_packages(path);
 }
 
 void compiled_kernels_mark(json_t *uses, const struct process_tree *tree, int root)

@@ -11,7 +11,6 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "data/copy/hash.h"
-#include "host/state/file-compare.h"
 #include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
 #include "host/state/kinds.h"
@@ -301,5 +300,4 @@ static json_t *save_opened_files(const struct state_source *source)
     return list;
 }
 
-const struct state_kind state_opened_files = {
-    .name = "opened", .save = save_opened_files, .check = file_compare_opened};
+const struct state_kind state_opened_files = {.name = "opened", .save = save_opened_files};

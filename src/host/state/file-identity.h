@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Describes the files that the processes have open or mapped, so that a restore can compare them
- * (file-compare.h). The memory of the processes depends on their contents: with an older copy a
- * process would overwrite newer data, and with another version of a library it would continue in
- * the middle of a different function. CRIU only compares sizes and build ids.
+ * (host/compare/opened.h). The memory of the processes depends on their contents: with an older
+ * copy a process would overwrite newer data, and with another version of a library it would
+ * continue in the middle of a different function. CRIU only compares sizes and build ids.
  *
  * A download gives the same contents another time, and times can be set. So files are described by
  * their contents. Small ones are read while the tree is frozen (`digest`). Others only get their

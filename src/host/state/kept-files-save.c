@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/installation.h"
 #include "base/basic/json-build.h"
@@ -147,7 +148,7 @@ static int save_parents(struct save *save, const char *path, struct error *error
 
 static bool is_only_written_log(const struct criu_file *file)
 {
-    return !file->read && (file->appended || (file->output && criu_file_has_log_name(file->name)));
+    return !file->read && (file->appended || (file->output && file_may_be_log(file->name)));
 }
 
 /* Returns whether a file in an open directory can and should be saved, with the attributes that it

@@ -19,17 +19,6 @@ json_t *state_save(const struct state_source *source)
     return members;
 }
 
-int state_check(const json_t *manifest, const struct state_files *files, struct error *error)
-{
-    int r = 0;
-
-    for (size_t i = 0; r == 0 && kinds[i]; i++) {
-        if (kinds[i]->check)
-            r = kinds[i]->check(json_object_get(manifest, kinds[i]->name), files, error);
-    }
-    return r;
-}
-
 int state_restore(const json_t *manifest, const struct state_target *target, struct error *error)
 {
     int r = 0;

@@ -17,11 +17,11 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/text-list.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
-#include "host/state/file-compare.h"
 #include "host/state/file-identity.h"
 #include "host/state/kinds.h"
 
@@ -84,8 +84,8 @@ static bool is_start_directory(pid_t pid, const char *link, pid_t first)
 /* Logs, pid files and caches change with each run, and no program relies on their contents. */
 static bool is_ignored_name(const char *name)
 {
-    return name[0] == '.' || text_equal(name, "__pycache__") || text_ends_with(name, ".log") ||
-           text_ends_with(name, ".pid") || text_ends_with(name, ".tmp") ||
+    return name[0] == '.' || text_equal(name, "__pycache__") || file_is_log(name) ||
+           file_is_of_machine(name) || text_ends_with(name, ".tmp") ||
            text_ends_with(name, ".lock");
 }
 
@@ -188,20 +188,4 @@ static json_t *save_written_files(const struct state_source *source)
     return opened->mounts ? NULL : written_files_read(source->tree, opened);
 }
 
-/* Programs other than databases may well continue, so a change is a note and not an error. */
-static int report_changed_data(const json_t *list, const struct state_files *files,
-                               struct error *error)
-{
-    CLEANUP(free_ptr) char *changes = NULL;
-    int r = files->any_files ? 0 : file_compare_closed(list, files, &changes, error);
-
-    if (changes)
-        reporter_notef(files->reporter,
-                       "%s; a database would continue with older data and damage it "
-                       "[data-changed]",
-                       changes);
-    return r;
-}
-
-const struct state_kind state_written_files = {
-    .name = "written", .save = save_written_files, .check = report_changed_data};
+const struct state_kind state_written_files = {.name = "written", .save = save_written_files};

@@ -9,7 +9,7 @@
 #include "operations/capture/container.h"
 #include "operations/capture/preflight.h"
 #include "operations/capture/services.h"
-#include "operations/capture/start-record.h"
+#include "operations/capture/start-check.h"
 #include "operations/capture/steps.h"
 
 /* An object store compresses chunks instead. */

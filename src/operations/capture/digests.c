@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/json-build.h"
 #include "host/state/enter.h"
 #include "host/state/file-uses.h"
@@ -42,8 +43,7 @@ static int add_early_file(struct capture_digests *digests,
     struct stat st;
 
     if (!(uses & (FILE_USE_READ | FILE_USE_MAPPED)) || uses & FILE_USE_MAPPED_FOR_WRITING ||
-        (uses & FILE_USE_WRITTEN && criu_file_has_log_name(path)) ||
-        !file_needs_checksum(request, path))
+        (uses & FILE_USE_WRITTEN && file_may_be_log(path)) || !file_needs_checksum(request, path))
         return 0;
     fd = file_find_regular(digests->root, path, &st);
     if (fd < 0 || (uses & FILE_USE_WRITTEN && st.st_mtim.tv_sec > time(NULL) - BUSY_SECONDS))

@@ -6,12 +6,12 @@
 
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "base/proc/namespaces.h"
 #include "data/format/manifest.h"
 #include "data/model/lookup.h"
 #include "data/model/refer.h"
 #include "data/store/tree.h"
 #include "host/engine/model-paths.h"
+#include "operations/capture/access.h"
 #include "operations/capture/loaded-models.h"
 #include "operations/capture/model-choice.h"
 #include "operations/capture/model-speed.h"
@@ -20,40 +20,6 @@
 /* A note reports that less than this part of the tensors was found. A folder may have the same
  * model in two forms. */
 enum { EXPECTED_PART = 4 };
-
-/* The root directory and the rights of the main process. */
-struct workload_access {
-    struct file_opener opener;
-    struct credentials user;
-};
-
-static void workload_access_done(struct workload_access *access)
-{
-    close_fd(&access->opener.root);
-    close_fd(&access->opener.user_namespace);
-    credentials_done(&access->user);
-}
-
-static int workload_access_read(pid_t pid, struct workload_access *access, struct error *error)
-{
-    CLEANUP(close_fd) int process = -1;
-    struct namespaces ours, theirs;
-    int r = process_open(pid, &process, error);
-
-    if (r == 0)
-        r = credentials_read_at(process, pid, &access->user, error);
-    if (r == 0)
-        r = namespaces_read_at(process, &theirs, error);
-    if (r == 0)
-        r = namespaces_read(getpid(), &ours, error);
-    if (r == 0 && ours.inode[NAMESPACE_USER] != theirs.inode[NAMESPACE_USER])
-        r = namespace_open(process, NAMESPACE_USER, &access->opener.user_namespace, error);
-    if (r < 0)
-        return r;
-    access->opener.user = &access->user;
-    access->opener.root = openat(process, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    return access->opener.root < 0 ? process_error(error, errno, pid, "the root directory") : 0;
-}
 
 /* Returns `path` as an absolute one for this process, or NULL if it has ended. */
 static char *absolute_for_process(pid_t pid, int root, const char *path)
@@ -251,8 +217,7 @@ static void find_engine_models(const struct capture *capture, json_t **ret_model
 
 int capture_models_open(struct capture *capture, struct error *error)
 {
-    CLEANUP(workload_access_done)
-    struct workload_access access = {.opener = {.root = -1, .user_namespace = -1}};
+    CLEANUP(workload_access_done) struct workload_access access = WORKLOAD_ACCESS_INIT;
     const bool named = capture->request->models && capture->request->models[0];
     const bool refers = !named && !capture->request->skip_engine_model;
     json_auto_t *model = NULL, *files = NULL;

@@ -13,11 +13,15 @@
 #include "data/copy/helper.h"
 #include "data/model/fingerprint.h"
 #include "data/model/lookup.h"
+#include "host/compare/read-list.h"
+#include "host/compare/table.h"
 #include "host/files/path.h"
-#include "host/reads/compare.h"
+#include "host/reads/record.h"
 #include "host/reads/recorder.h"
+#include "host/reads/rules.h"
 #include "host/state/file-uses.h"
 #include "host/workload/own-files.h"
+#include "operations/capture/start-check.h"
 #include "operations/capture/start-record.h"
 #include "operations/capture/steps.h"
 
@@ -115,13 +119,13 @@ static void mark_files_in_use(struct capture *capture, json_t *uses)
 struct read_check {
     const json_t *document;
     const struct file_opener *opener;
-    unsigned char *verdicts; /* shared with the helper */
+    struct read_findings *findings; /* shared with the helper */
 };
 
-static void read_check_done(struct read_check *check)
+void free_read_findings(struct read_findings **findings)
 {
-    if (check->verdicts)
-        helper_memory_free(check->verdicts, READ_FILES_MAXIMUM);
+    if (*findings)
+        helper_memory_free(*findings, sizeof **findings);
 }
 
 static int run_read_check(void *context, const struct progress *progress, struct error *error)
@@ -129,13 +133,23 @@ static int run_read_check(void *context, const struct progress *progress, struct
     const struct read_check *check = context;
 
     (void)progress;
-    return read_files_compare(check->document, check->opener, check->verdicts, error);
+    return read_files_compare(check->document, check->opener, check->findings, error);
+}
+
+int capture_reads_compare(const json_t *document, const struct file_opener *opener,
+                          struct read_findings **ret_findings, struct error *error)
+{
+    *ret_findings = helper_memory(sizeof **ret_findings);
+    if (!*ret_findings)
+        return error_set(error, "out-of-memory", ENOMEM, "Can't compare the files that were read");
+    return helper_run(run_read_check, &(struct read_check){document, opener, *ret_findings}, NULL,
+                      error);
 }
 
 int capture_reads_take(struct capture *capture, const struct file_opener *opener,
                        struct error *error)
 {
-    CLEANUP(read_check_done) struct read_check check = {0};
+    CLEANUP(free_read_findings) struct read_findings *findings = NULL;
     json_auto_t *record = receive_source_record(capture), *only_files = NULL, *uses = NULL;
     json_t *list = json_object_get(record, "files");
     int r;
@@ -143,20 +157,18 @@ int capture_reads_take(struct capture *capture, const struct file_opener *opener
     if (!record || capture->before_hooks)
         return 0;
     only_files = json_build("{sO}", "files", list);
-    check = (struct read_check){only_files, opener, helper_memory(READ_FILES_MAXIMUM)};
-    if (!check.verdicts)
-        return error_set(error, "out-of-memory", ENOMEM, "Can't compare the files that were read");
-    r = json_array_size(list) > 0 ? helper_run(run_read_check, &check, NULL, error) : 0;
+    r = json_array_size(list) > 0 ? capture_reads_compare(only_files, opener, &findings, error) : 0;
     if (r < 0)
         return r;
-    for (size_t i = 0; i < json_array_size(list); i++) {
+    for (size_t i = 0; findings && i < json_array_size(list); i++) {
+        const enum file_difference difference = findings->differences[i];
         json_t *entry = json_array_get(list, i);
 
-        if (check.verdicts[i] != READ_SAME && json_object_get(entry, "rewritten"))
+        if (difference != DIFFERENCE_NONE && json_object_get(record, "paths"))
             (void)json_object_set_new(entry, "differs", json_true());
-        if (check.verdicts[i] == READ_CHANGED || check.verdicts[i] == READ_SAMPLED)
+        if (difference == DIFFERENCE_CHANGED || difference == DIFFERENCE_DOUBTFUL)
             (void)json_object_set_new(entry, "changed",
-                                      json_boolean(check.verdicts[i] == READ_CHANGED));
+                                      json_boolean(difference == DIFFERENCE_CHANGED));
     }
     capture->reads.files = index_by_real_path(list);
     uses = file_uses_read(&capture->source.tree, &capture->source.connections.outputs);
@@ -169,13 +181,18 @@ int capture_reads_take(struct capture *capture, const struct file_opener *opener
     return 0;
 }
 
+/* A complete record also has the files that the start has only written or looked at. */
+static bool has_one_of_facts(const json_t *entry, unsigned facts)
+{
+    return !json_object_get(entry, "facts") || capture_start_record_facts(entry) & facts;
+}
+
 enum read_history capture_reads_find(const struct capture_reads *reads, int root, int fd)
 {
     CLEANUP(free_ptr) char *real = reads->files && fd >= 0 ? model_real_path(root, fd) : NULL;
     const json_t *entry = json_object_get(reads->files, real);
 
-    if (!entry || ((json_object_get(entry, "unread") || json_object_get(entry, "unopened")) &&
-                   !json_object_get(entry, "open")))
+    if (!entry || !has_one_of_facts(entry, FACT_READ | FACT_READ_BACK | FACT_OPEN))
         return HISTORY_UNKNOWN;
     if (!fingerprint_exists(entry))
         return HISTORY_USED;
@@ -191,7 +208,7 @@ json_t *capture_reads_list_large(const struct capture_reads *reads, const char *
     json_object_foreach(reads->files, real, entry)
     {
         if (json_integer_value(json_object_get(entry, "bytes")) >= LARGE_BYTES &&
-            !json_object_get(entry, "unopened") && !json_object_get(entry, "unread") &&
+            has_one_of_facts(entry, FACT_READ | FACT_READ_BACK) &&
             (!folder[1] || path_is_within(real, folder)))
             (void)json_array_append_new(paths, json_string(real));
     }

@@ -8,6 +8,7 @@
 #include "base/proc/open-as.h"
 
 struct capture;
+struct read_findings;
 
 #define READ_FILE_CHANGED_NOTE \
     "%s has changed since the workload read it, so a restore that finds it like this is refused"
@@ -35,6 +36,11 @@ enum read_history {
  * helper_run(). */
 int capture_reads_take(struct capture *capture, const struct file_opener *opener,
                        struct error *error);
+
+/* Runs read_files_compare() in a helper. The findings have to be freed also after an error. */
+int capture_reads_compare(const json_t *document, const struct file_opener *opener,
+                          struct read_findings **ret_findings, struct error *error);
+void free_read_findings(struct read_findings **findings);
 
 /* `root`: the open "/" of the workload. */
 enum read_history capture_reads_find(const struct capture_reads *reads, int root, int fd);

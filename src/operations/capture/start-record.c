@@ -5,18 +5,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
-#include "base/basic/json-member.h"
 #include "base/basic/text.h"
-#include "data/model/fingerprint.h"
 #include "data/model/lookup.h"
 #include "data/store/store.h"
+#include "host/compare/compare.h"
+#include "host/compare/folders.h"
+#include "host/compare/read-list.h"
 #include "host/criu/images/images.h"
 #include "host/files/path.h"
-#include "host/reads/compare-paths.h"
-#include "host/reads/compare.h"
-#include "host/reads/names.h"
+#include "host/reads/rules.h"
 #include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
 #include "host/workload/own-files.h"
@@ -31,6 +31,18 @@ static bool entry_has(const json_t *entry, const char *member)
 static void entry_set(json_t *entry, const char *member)
 {
     (void)json_object_set_new(entry, member, json_true());
+}
+
+/* A model has its own record, which gives its files the member "exempt". */
+unsigned capture_start_record_facts(const json_t *entry)
+{
+    return (unsigned)json_integer_value(json_object_get(entry, "facts")) |
+           (entry_has(entry, "exempt") ? FACT_ELSEWHERE : 0);
+}
+
+static void set_facts(json_t *entry, unsigned facts)
+{
+    (void)json_object_set_new(entry, "facts", json_integer(facts));
 }
 
 /* The record has real paths, so a pattern also counts with the links of its folders followed. */
@@ -86,39 +98,50 @@ static void add_exempt_patterns(struct capture *capture, int root, const json_t 
 }
 
 /* A restore compares the files in use by itself. But it lets some grow, and brings some back. */
-static void apply_file_use(json_t *entry, const char *real, unsigned use)
+static unsigned find_facts_of_use(const char *real, unsigned use)
 {
-    if (!use)
-        return;
-    entry_set(entry, "open");
-    if (use & (FILE_USE_CODE | FILE_USE_MAPPED_FOR_WRITING) ||
-        (use & FILE_USE_MAPPED && kept_file_limit(real, NULL, true) == 0) ||
-        (use & FILE_USE_WRITTEN && entry_has(entry, "unread")))
-        entry_set(entry, "exempt");
-    else if (entry_has(entry, "own") && !entry_has(entry, "rewritten"))
-        entry_set(entry, "optional");
+    const bool is_mapped = use & (FILE_USE_CODE | FILE_USE_MAPPED_FOR_WRITING) ||
+                           (use & FILE_USE_MAPPED && kept_file_limit(real, NULL, true) == 0);
+
+    return (use ? FACT_OPEN : 0) | (use & FILE_USE_WRITTEN ? FACT_OPEN_FOR_WRITING : 0) |
+           (is_mapped ? FACT_ELSEWHERE : 0);
 }
 
-static void apply_exemptions(const struct capture *capture, json_t *entries, const json_t *uses,
-                             bool is_engine)
+static bool is_in_empty_dir(const struct capture *capture, const char *real)
 {
-    const json_t *patterns = capture->reads.patterns;
+    const struct capture_container *container = capture->source.container;
+    const struct mount *mount =
+        container ? mount_table_find_path(&container->view.mounts, real) : NULL;
+
+    return mount && mount->empty_dir;
+}
+
+static void add_facts_of_checkpoint(const struct capture *capture, int root, json_t *entries,
+                                    const json_t *uses, unsigned common)
+{
+    const struct capture_reads *reads = &capture->reads;
     const char *real;
     json_t *entry;
 
     json_object_foreach(entries, real, entry)
     {
         CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "path"));
-        const bool is_own = entry_has(entry, "own");
+        const bool is_allowed =
+            path_matches_patterns(real, reads->patterns) ||
+            (entry_has(entry, "real") && path_matches_patterns(path, reads->patterns));
+        const unsigned facts = capture_start_record_facts(entry) | common |
+                               find_facts_of_use(real, file_uses_find(uses, real)) |
+                               (is_allowed ? FACT_ALLOWED : 0) |
+                               (entry_has(reads->databases, real) ? FACT_DATABASE : 0) |
+                               (kept_file_is_temporary(real, NULL) ? FACT_TEMPORARY : 0) |
+                               (is_in_empty_dir(capture, real) ? FACT_NEW_FOR_COPY : 0);
+        CLEANUP(close_fd) int log = -1;
 
-        apply_file_use(entry, real, file_uses_find(uses, real));
-        if ((is_engine && (is_own || text_ends_with(real, "/token"))) ||
-            read_path_is_exempt(patterns, real) ||
-            (entry_has(entry, "real") && read_path_is_exempt(patterns, path)))
-            entry_set(entry, "exempt");
-        /* A running program has to do without these, too, when they are cleaned up. */
-        else if (is_own && !entry_has(entry, "rewritten") && kept_file_is_temporary(real, NULL))
-            entry_set(entry, "optional");
+        set_facts(entry, facts);
+        if (path_rule_choose(real, facts).demand == DEMAND_SAME_LOG)
+            log = file_open_in_root(root, real, O_PATH, 0);
+        if (log >= 0)
+            (void)json_object_set_new(entry, "log", file_describe_log(log));
     }
 }
 
@@ -156,8 +179,10 @@ static void require_folders_of_others(struct capture *capture, int root)
     }
     json_object_foreach(folders, path, name)
     {
+        json_t *entry = json_object_get(capture->reads.paths, path);
+
         if (is_in_folder_of_others(capture, root, folders, path))
-            (void)json_object_del(json_object_get(capture->reads.paths, path), "optional");
+            set_facts(entry, capture_start_record_facts(entry) & ~(unsigned)FACT_ENSURED);
         else
             (void)json_array_append(created, name);
     }
@@ -180,17 +205,19 @@ void capture_start_record_prepare(struct capture *capture, int root, json_t *use
     is_engine = profile_is_of_stateless_engine(profile);
     add_exempt_patterns(capture, root, profile, directory);
     require_folders_of_others(capture, root);
-    apply_exemptions(capture, reads->files, uses, is_engine);
-    apply_exemptions(capture, reads->paths, uses, is_engine);
     if (is_engine)
         entry_set(json_object_get(reads->paths, directory), "modules");
     else
         reads->databases = databases_find_open(uses, root);
+    add_facts_of_checkpoint(capture, root, reads->files, uses, is_engine ? FACT_OF_ENGINE : 0);
+    add_facts_of_checkpoint(capture, root, reads->paths, uses, is_engine ? FACT_OF_ENGINE : 0);
 }
 
-static bool is_entry_exempt(const struct capture *capture, const json_t *entry, const char *real)
+static unsigned find_last_facts(const struct capture *capture, const json_t *entry,
+                                const char *real)
 {
-    return entry_has(entry, "exempt") || own_files_contain(capture->created.own.saved, real);
+    return capture_start_record_facts(entry) |
+           (own_files_contain(capture->created.own.saved, real) ? FACT_ELSEWHERE : 0);
 }
 
 /* Adds the folders above those own files that may be missing. A restore does not create the folder
@@ -203,8 +230,15 @@ static void collect_optional_folders(const struct capture *capture, json_t *entr
 
     json_object_foreach(entries, real, entry)
     {
-        if (!entry_has(entry, "own") || (read_names_is_log(real) && !entry_has(entry, "open")) ||
-            !(is_entry_exempt(capture, entry, real) || entry_has(entry, "optional")))
+        const unsigned facts = find_last_facts(capture, entry, real);
+        struct path_rule rule;
+
+        if (!(facts & FACT_OWN) ||
+            ((file_is_log(real) || facts & FACT_APPENDED) &&
+             !(facts & (FACT_OPEN | FACT_ELSEWHERE | FACT_ALLOWED | FACT_OF_ENGINE))))
+            continue;
+        rule = path_rule_choose(real, facts);
+        if (rule.demand != DEMAND_NOTHING && !rule.may_be_missing)
             continue;
         for (const char *end = strrchr(real, '/'); end && end > real;
              end = memrchr(real, '/', (size_t)(end - real)))
@@ -212,116 +246,48 @@ static void collect_optional_folders(const struct capture *capture, json_t *entr
     }
 }
 
-/* Returns a new object with copies of the entries that a restore compares, by their real paths. */
-static json_t *choose_compared_entries(const struct capture *capture, json_t *entries,
-                                       bool only_own)
+static void add_chosen_entries(const struct capture *capture, json_t *entries,
+                               const json_t *optional, const json_t *document)
 {
-    json_auto_t *optional = json_object();
-    json_t *chosen = json_object(), *entry;
-    const char *real;
-
-    collect_optional_folders(capture, capture->reads.files, optional);
-    collect_optional_folders(capture, capture->reads.paths, optional);
-    json_object_foreach(entries, real, entry)
-    {
-        json_t *inode = json_object_get(capture->reads.databases, real);
-
-        if ((only_own && !entry_has(entry, "own")) || is_entry_exempt(capture, entry, real) ||
-            !(fingerprint_exists(entry) || entry_has(entry, "type")))
-            continue;
-        entry = json_copy(entry);
-        if (entry_has(entry, "own") && entry_has(optional, real))
-            entry_set(entry, "optional");
-        if (inode) {
-            (void)json_object_set(entry, "database", inode);
-            (void)json_object_del(entry, "optional");
-        }
-        (void)json_object_set_new_nocheck(chosen, real, entry);
-    }
-    return chosen;
-}
-
-static int check_own_entries(const struct capture *capture, json_t *entries, struct error *error)
-{
-    json_auto_t *chosen = choose_compared_entries(capture, entries, true);
-    const struct capture_container *container = capture->source.container;
     const char *real;
     json_t *entry;
 
-    json_object_foreach(chosen, real, entry)
+    json_object_foreach(entries, real, entry)
     {
-        const struct mount *mount =
-            container ? mount_table_find_path(&container->view.mounts, real) : NULL;
+        const unsigned facts = find_last_facts(capture, entry, real) |
+                               (entry_has(optional, real) ? FACT_ABOVE_OPTIONAL : 0);
+        json_t *chosen = path_rule_apply(entry, real, facts);
 
-        if (entry_has(entry, "rewritten") && entry_has(entry, "differs"))
-            return error_set(error, "file-changed", 0,
-                             "The start has changed %s after it had read it, so the next start "
-                             "would not be the same",
-                             real);
-        if (mount && mount->empty_dir && !entry_has(entry, "optional") &&
-            !text_equal(json_member_text(entry, "type"), READ_TYPE_NONE))
-            return error_set(error, "file-changed", 0,
-                             "The start has created %s in an emptyDir, where a restored pod would "
-                             "lack it",
-                             real);
+        (void)json_object_set(chosen, "database", json_object_get(capture->reads.databases, real));
+        if (chosen)
+            (void)json_array_append_new(
+                json_object_get(document, entry_has(chosen, "type") ? "paths" : "files"), chosen);
     }
-    return 0;
 }
 
-static bool is_file_new_for_copy(const struct capture *capture, const char *real)
-{
-    const struct capture_container *container = capture->source.container;
-
-    if (!container)
-        return own_files_contain(capture->created.own.saved, real);
-    return container_role_of(&container->view, real) != MOUNT_VOLUME ||
-           mount_table_find_path(&container->view.mounts, real)->empty_dir;
-}
-
-static int check_open_databases(const struct capture *capture, struct error *error)
-{
-    json_t *databases = capture->reads.databases;
-
-    for (void *at = json_object_iter(databases); at; at = json_object_iter_next(databases, at)) {
-        const char *real = json_object_iter_key(at);
-
-        if (is_file_new_for_copy(capture, real) &&
-            !read_path_is_exempt(capture->reads.patterns, real))
-            return error_set(
-                error, "file-changed", 0,
-                "A restored program would get a copy of the open database %s, to which "
-                "SQLite would not write",
-                real);
-    }
-    return 0;
-}
-
-bool capture_start_record_is_required(const struct capture *capture)
-{
-    return capture->request->needs_own_files || capture->request->reads;
-}
-
-int capture_start_record_check(const struct capture *capture, struct error *error)
+json_t *capture_start_record_choose(const struct capture *capture)
 {
     const struct capture_reads *reads = &capture->reads;
-    int r;
+    json_t *exempt = json_copy(json_object_get(reads->start, "caches"));
+    json_t *document = json_build("{s[] s[] so}", "files", "paths", "exempt", exempt);
+    json_auto_t *optional = json_object();
 
-    if (!capture_start_record_is_required(capture))
-        return 0;
-    if (!reads->start)
-        return error_set(error, "reads-unknown", 0, "%s",
-                         reads->problem ? reads->problem : "The start was not recorded");
-    r = check_open_databases(capture, error);
-    if (r == 0)
-        r = check_own_entries(capture, reads->files, error);
-    return r < 0 ? r : check_own_entries(capture, reads->paths, error);
+    (void)json_array_extend(exempt, reads->patterns);
+    collect_optional_folders(capture, reads->files, optional);
+    collect_optional_folders(capture, reads->paths, optional);
+    add_chosen_entries(capture, reads->files, optional, document);
+    add_chosen_entries(capture, reads->paths, optional, document);
+    return document;
 }
 
 static const json_t *find_compared_path(const struct capture *capture, const char *real)
 {
     const json_t *entry = json_object_get(capture->reads.paths, real);
 
-    return entry && !is_entry_exempt(capture, entry, real) ? entry : NULL;
+    return entry && path_rule_choose(real, find_last_facts(capture, entry, real)).demand !=
+                        DEMAND_NOTHING
+               ? entry
+               : NULL;
 }
 
 /* For a moment, CRIU gives a deleted file its name again, and creates the missing folders above it.
@@ -358,51 +324,66 @@ void capture_start_record_note_ghosts(struct capture *capture, int root)
     criu_names_free(ghosts);
 }
 
-/* Most programs have a file of their locale mapped, which no snapshot contains. */
-static bool may_be_brought_back(const struct capture *capture, const json_t *entry,
-                                const char *real)
+/* Most programs have a file of their locale mapped, which no snapshot contains. A log that is
+ * brought back would look like a later one. */
+static bool may_be_brought_back(const struct capture *capture, const json_t *entry)
 {
     const struct capture_container *container = capture->source.container;
+    const unsigned facts = capture_start_record_facts(entry);
+    CLEANUP(free_ptr) char *real = facts & FACT_OPEN ? read_file_real_path(entry) : NULL;
 
-    return entry_has(entry, "open") &&
-           (entry_has(entry, "own") ||
-            kept_file_limit(real, container ? &container->view.mounts : NULL, false) > 0);
+    return real && (facts & FACT_OWN ||
+                    kept_file_limit(real, container ? &container->view.mounts : NULL, false) > 0);
 }
 
-static json_t *list_compared_entries(const struct capture *capture, json_t *entries,
-                                     struct similar_notes *changed, bool *has_open)
+/* Returns whether a restore may bring one of them back. */
+static bool finish_entries(const struct capture *capture, const json_t *list,
+                           struct similar_notes *changed)
 {
-    static const char *const private_members[] = {"changed", "differs", "open", "rewritten",
-                                                  "unread"};
-    json_auto_t *chosen = choose_compared_entries(capture, entries, false);
-    json_t *list = json_array(), *entry;
-    const char *real;
+    static const char *const private_members[] = {"changed", "differs", "facts", "rewritten"};
+    bool has_open = false;
 
-    json_object_foreach(chosen, real, entry)
-    {
-        *has_open |= may_be_brought_back(capture, entry, real);
-        if (json_is_true(json_object_get(entry, "changed")))
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        json_t *entry = json_array_get(list, i);
+        CLEANUP(free_ptr)
+        char *real =
+            json_is_true(json_object_get(entry, "changed")) ? read_file_real_path(entry) : NULL;
+
+        has_open |= may_be_brought_back(capture, entry);
+        if (real)
             similar_notes_add(changed, READ_FILE_CHANGED_NOTE, real);
-        for (size_t i = 0; i < sizeof private_members / sizeof *private_members; i++)
-            (void)json_object_del(entry, private_members[i]);
-        (void)json_array_append(list, entry);
+        for (size_t k = 0; k < sizeof private_members / sizeof *private_members; k++)
+            (void)json_object_del(entry, private_members[k]);
     }
-    return list;
+    return has_open;
+}
+
+static json_t *describe_start_member(const struct capture_reads *reads, bool has_open)
+{
+    json_t *member = json_build("{sb}", "open", (int)has_open);
+    json_t *asked = json_object_get(reads->start, "services");
+    json_auto_t *services = json_array();
+
+    for (void *at = json_object_iter(asked); at; at = json_object_iter_next(asked, at))
+        (void)json_array_append_new(services, json_string(json_object_iter_key(at)));
+    if (json_array_size(services) > 0)
+        (void)json_object_set(member, "services", services);
+    return member;
 }
 
 json_t *capture_start_record_describe(struct capture *capture)
 {
     const struct capture_reads *reads = &capture->reads;
+    json_t *document = capture_start_record_choose(capture);
     struct similar_notes changed = {0};
     bool has_open = reads->meets_ghosts;
-    json_t *files = list_compared_entries(capture, reads->files, &changed, &has_open);
-    json_t *paths = list_compared_entries(capture, reads->paths, &changed, &has_open);
-    json_t *exempt = json_copy(json_object_get(reads->start, "caches"));
 
-    (void)json_array_extend(exempt, reads->patterns);
+    has_open |= finish_entries(capture, json_object_get(document, "files"), &changed);
+    has_open |= finish_entries(capture, json_object_get(document, "paths"), &changed);
     similar_notes_report(&changed, capture->request->reporter, "file-changed");
     (void)json_object_set_new(capture->extra_state.members, START_RECORD_MEMBER,
-                              json_build("{sb}", "open", (int)has_open));
-    return json_build("{sb so so so}", "binding", 1, "files", files, "paths", paths, "exempt",
-                      exempt);
+                              describe_start_member(reads, has_open));
+    entry_set(document, "binding");
+    (void)json_object_set(document, "machine", json_object_get(reads->start, "machine"));
+    return document;
 }

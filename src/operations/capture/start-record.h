@@ -3,21 +3,20 @@
 #pragma once
 
 #include <jansson.h>
-
-#include "base/basic/error.h"
+#include <stdbool.h>
 
 struct capture;
 
-/* Applies what the profile, the pod and the open files say to `capture->reads`. `root` is the open
- * "/" of the workload, and `uses` is from file_uses_read(). */
+/* Adds what the profile, the pod and the open files say to the facts in `capture->reads`. `root` is
+ * the open "/" of the workload, and `uses` is from file_uses_read(). */
 void capture_start_record_prepare(struct capture *capture, int root, json_t *uses);
 
-/* Whether the flag or the label has asked for the checkpoint. */
-bool capture_start_record_is_required(const struct capture *capture);
+/* Returns a new object with the lists "files", "paths" and "exempt" of READ_FILES_NAME. Its entries
+ * also have the members "facts", "differs" and "rewritten", which no snapshot has. */
+json_t *capture_start_record_choose(const struct capture *capture);
 
-/* With the flag or the label, it refuses a start that no copy could stand for. Errors:
- * "reads-unknown", "file-changed". */
-int capture_start_record_check(const struct capture *capture, struct error *error);
+/* Returns enum path_fact (host/reads/rules.h). */
+unsigned capture_start_record_facts(const json_t *entry);
 
 /* Looks for deleted files in CRIU's images that a restore must not create before it has compared
  * the record. */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "data/store/kept-names.h"
@@ -139,7 +140,7 @@ static int compare_saved_file(struct comparison *comparison, const struct rootfs
     if (file && (file->appended || (file->output && comparison->restore->append_output)))
         return 0;
     if (st->st_size < entry->size ||
-        (st->st_size > entry->size && (file || !criu_file_has_log_name(entry->path))))
+        (st->st_size > entry->size && (file || !file_may_be_log(entry->path))))
         return 1;
     fd = name_open_file(directory, path_name(entry->path));
     return fd < 0 ? 0 : compare_saved_contents(&comparison->reader, entry, fd, error);

@@ -5,11 +5,10 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/fault.h"
 #include "base/basic/interrupt.h"
+#include "host/compare/opened.h"
 #include "host/criu/images/aliases.h"
 #include "host/criu/images/sizes.h"
-#include "host/state/file-compare.h"
 #include "host/state/file-digests.h"
-#include "host/state/kinds.h"
 #include "operations/restore/steps.h"
 
 int restore_act_as_creator(const struct restore *restore, struct impersonation *ret,
@@ -41,14 +40,14 @@ int restore_compare_files(struct restore *restore, struct error *error)
                                                  .stall_seconds =
                                                      restore->group ? options->timeout_seconds : 0,
                                                  .progress = &progress};
-    const struct state_files files = {.reading = &reading,
-                                      .snapshot = restore->snapshot,
-                                      .any_files = restore->any_files,
-                                      .append_output = restore->append_output,
-                                      .checks_models = !options->skip_verify,
-                                      .aliases = json_object(),
-                                      .reporter = options->reporter};
-    int r = state_check(snapshot_manifest(restore->snapshot), &files, error);
+    const struct opened_files_request files = {.reading = &reading,
+                                               .snapshot = restore->snapshot,
+                                               .any_files = restore->any_files,
+                                               .append_output = restore->append_output,
+                                               .checks_models = !options->skip_verify,
+                                               .aliases = json_object(),
+                                               .reporter = options->reporter};
+    int r = opened_files_compare(&files, error);
 
     restore->aliases = files.aliases;
     return r < 0 || json_object_size(restore->aliases) == 0
@@ -58,7 +57,7 @@ int restore_compare_files(struct restore *restore, struct error *error)
 
 int restore_accept_sizes(const struct restore *restore, struct error *error)
 {
-    json_auto_t *logs = file_compare_list_logs(snapshot_manifest(restore->snapshot));
+    json_auto_t *logs = opened_files_list_logs(snapshot_manifest(restore->snapshot));
     const struct criu_sizes_request request = {.images = restore->images,
                                                .root = restore->present.root,
                                                .is_present = restore->present.includes,

@@ -5,14 +5,15 @@
 
 #include "base/basic/text.h"
 #include "data/model/record.h"
-#include "host/state/file-compare.h"
+#include "host/compare/models.h"
+#include "host/compare/opened.h"
 #include "operations/restore/steps.h"
 
 /* The files that the snapshot refers to, and those that the processes have open or mapped. */
 static json_t *list_compared_files(const struct restore *restore)
 {
     const struct manifest *manifest = snapshot_contents(restore->snapshot);
-    json_t *paths = file_compare_list_required(manifest->json);
+    json_t *paths = opened_files_list_required(manifest->json);
 
     for (size_t i = 0; !restore->options->skip_verify && i < manifest->model_count; i++)
         (void)json_object_set_new(paths, manifest->models[i].path, json_true());

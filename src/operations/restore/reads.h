@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares the files that the source has read and closed with those of the target
- * (host/reads/compare.h). A Python server has thousands, so a helper does that while the processes
- * are restored. */
+ * (host/compare/read-list.h). A Python server has thousands, so a helper does that while the
+ * processes are restored. */
 #pragma once
 
 #include "base/proc/open-as.h"

@@ -9,6 +9,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/json-member.h"
 #include "base/basic/pattern.h"
@@ -56,8 +57,8 @@ static int check_own_members(const json_t *listed, const json_t *tmpdir, struct 
 /* Users read a log where the program was asked to write it, so all copies write there. */
 static bool is_shared_log(const struct restore *restore, const struct criu_file *file)
 {
-    return file && (file->appended || (file->output && (restore->append_output ||
-                                                        criu_file_has_log_name(file->name))));
+    return file && (file->appended ||
+                    (file->output && (restore->append_output || file_may_be_log(file->name))));
 }
 
 int temporary_files_read(struct temporary_files *own, const struct restore *restore,

@@ -7,8 +7,7 @@
 
 #include "base/basic/array.h"
 #include "base/basic/cleanup.h"
-#include "base/basic/pattern.h"
-#include "base/basic/text-list.h"
+#include "base/basic/file-kinds.h"
 #include "base/basic/text.h"
 #include "criu-images.pb-c.h"
 #include "host/criu/images/images.h"
@@ -21,42 +20,22 @@ void criu_files_free(struct criu_file *files, size_t count)
     free(files);
 }
 
-bool criu_file_has_log_name(const char *path)
-{
-    static const char *const names[] = {"log", "LOG",    "logfile", "out", "output",
-                                        "err", "stdout", "stderr",  NULL};
-    static const char *const endings[] = {"*.out", "*.err", "*.txt",    "*.csv",    "*.jsonl",
-                                          "*_log", "*.LOG", "*.stdout", "*.stderr", NULL};
-    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
-    const char *log = strstr(name, ".log");
-    size_t digits = strspn(name, "0123456789");
-
-    if (text_is_one_of(name, names) || pattern_matches_any(name, endings))
-        return true;
-    /* LevelDB and RocksDB call their data "000005.log". Eight digits are a date. */
-    if (log && (digits < (size_t)(log - name) || digits < 6 || digits == 8))
-        return true;
-    return strstr(name, "_log.") || strstr(name, "_log-") || text_starts_with(name, "screenlog.") ||
-           strstr(path, "/log/") || strstr(path, "/logs/");
-}
-
 /* Returns false for files without an absolute name. */
 static bool file_describe(const Criu__FileEntry *entry, struct criu_file *ret)
 {
     const Criu__UnixSocket *socket = entry->unix_socket;
 
     if (entry->regular) {
-        *ret = (struct criu_file){.name = text_copy(entry->regular->name),
-                                  .written = (entry->regular->flags & O_ACCMODE) != O_RDONLY,
-                                  .opened = !(entry->regular->flags & O_PATH),
-                                  .read = !(entry->regular->flags & (O_PATH | O_WRONLY)),
-                                  .has_build_id = entry->regular->n_build_id > 0,
-                                  .appended = (entry->regular->flags & O_ACCMODE) != O_RDONLY &&
-                                              entry->regular->flags & O_APPEND &&
-                                              criu_file_has_log_name(entry->regular->name),
-                                  .updated =
-                                      (entry->regular->flags & (O_ACCMODE | O_APPEND)) == O_RDWR,
-                                  .output = image_file_is_output(entry->regular)};
+        *ret = (struct criu_file){
+            .name = text_copy(entry->regular->name),
+            .written = (entry->regular->flags & O_ACCMODE) != O_RDONLY,
+            .opened = !(entry->regular->flags & O_PATH),
+            .read = !(entry->regular->flags & (O_PATH | O_WRONLY)),
+            .has_build_id = entry->regular->n_build_id > 0,
+            .appended = (entry->regular->flags & O_ACCMODE) != O_RDONLY &&
+                        entry->regular->flags & O_APPEND && file_may_be_log(entry->regular->name),
+            .updated = (entry->regular->flags & (O_ACCMODE | O_APPEND)) == O_RDWR,
+            .output = image_file_is_output(entry->regular)};
     } else if (socket && socket->name.len > 0 && socket->name.data[0] != 0) {
         CLEANUP(free_ptr) char *name = strndup((const char *)socket->name.data, socket->name.len);
 

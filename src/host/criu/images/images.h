@@ -36,10 +36,6 @@ int criu_images_files(int directory, struct criu_file **ret_files, size_t *ret_c
                       struct error *error);
 void criu_files_free(struct criu_file *files, size_t count);
 
-/* Whether the name is that of a log or of other output, which may grow without harm to the program.
- * Databases append to files as well, for example redis to "appendonly.aof". */
-bool criu_file_has_log_name(const char *path);
-
 /* Returns the file with this name, or NULL. */
 const struct criu_file *criu_files_find(const struct criu_file *files, size_t count,
                                         const char *name);

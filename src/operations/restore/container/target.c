@@ -380,6 +380,7 @@ static int adapt_images(struct container_restore *restore, struct error *error)
     if (r == 0 && restore->target.own_user_ids)
         r = namespace_open(restore->target.process, NAMESPACE_USER, &restore->user_namespace,
                            error);
+    common->target_pid = restore->target.pid;
     if (r == 0)
         r = restore_open_models(common, restore->user_namespace, error);
     if (r == 0)

@@ -1,4 +1,4 @@
-foreach name : ['lookup', 'record', 'tensor-table']
+foreach name : ['lookup', 'tensor-table']
   test('model-' + name,
     executable('test-model-' + name, 'test-' + name + '.c', dependencies: snapshot_fixture),
     suite: 'unit')

@@ -1,3 +1,7 @@
 test('start-list',
   executable('test-start-list', 'test-start-list.c', dependencies: [basic, reads, cmocka]),
   suite: 'unit')
+test('read-rules', executable('test-read-rules', 'test-rules.c', dependencies: [basic, reads, cmocka]),
+  suite: 'unit')
+test('read-models', executable('test-read-models', 'test-models.c', dependencies: [snapshot_fixture, reads]),
+  suite: 'unit')

@@ -17,10 +17,11 @@
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
-#include "host/reads/compare-paths.h"
-#include "host/reads/compare.h"
+#include "host/compare/compare.h"
+#include "host/compare/machine-names.h"
+#include "host/compare/read-list.h"
+#include "host/reads/rules.h"
 #include "host/reads/start-record.h"
-#include "host/state/compile-caches.h"
 
 #define PACKAGE "/venv/site-packages/big"
 
@@ -60,9 +61,12 @@ static void drop(const struct scene *scene, const char *path)
 
 static int make_scene(void **state)
 {
+    static char point[] = "/", type[] = "ext4";
+    static struct mount disk = {.point = point, .root = point, .type = type};
     struct scene *scene = *state = allocate(sizeof *scene);
 
-    *scene = (struct scene){.path = "/tmp/stasis-start.XXXXXX"};
+    *scene =
+        (struct scene){.path = "/tmp/stasis-start.XXXXXX", .mounts = {.mounts = &disk, .count = 1}};
     assert_non_null(mkdtemp(scene->path));
     scene->root = open(scene->path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     scene->names = read_names_new(scene->root);
@@ -113,38 +117,44 @@ static void start_lists(const struct scene *scene, const char *path)
     lookups_note_listing(&scene->record->lookups, call_with(scene, path));
 }
 
-/* Returns the first difference from what the start has found, or NULL. */
-static char *find_difference(struct scene *scene)
+static json_t *choose_entries(const struct scene *scene, const char *name)
 {
-    const json_t *files, *paths;
-    char *difference = NULL;
+    const json_t *list = json_object_get(scene->list, name);
+    json_t *chosen = json_array();
 
-    files = json_object_get(scene->list, "files");
-    paths = json_object_get(scene->list, "paths");
-    for (size_t i = 0; i < json_array_size(files); i++) {
-        const json_t *entry = json_array_get(files, i);
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        json_t *entry = json_array_get(list, i);
         CLEANUP(free_ptr) char *path = read_file_real_path(entry);
-        CLEANUP(close_fd) int fd = openat(scene->root, path + 1, O_RDONLY | O_CLOEXEC);
+        const unsigned facts = (unsigned)json_integer_value(json_object_get(entry, "facts"));
 
-        if (!json_object_get(entry, "exempt") && (fd < 0 || fingerprint_matches(entry, fd) != 1))
-            return text_format("%s has changed", path);
+        (void)json_array_append_new(chosen, path_rule_apply(entry, path, facts));
     }
-    for (size_t i = 0; !difference && i < json_array_size(paths); i++)
-        if (!json_object_get(json_array_get(paths, i), "exempt"))
-            difference = read_path_find_difference(json_array_get(paths, i), NULL, scene->root);
-    return difference;
+    return chosen;
 }
 
-/* The first call ends the start. */
+static void expect_findings(const struct scene *scene, const json_t *document, const char *expected)
+{
+    CLEANUP(free_ptr) struct read_findings *findings = allocate(sizeof *findings);
+
+    assert_int_equal(
+        read_files_compare(document, &(struct file_opener){.root = scene->root}, findings, NULL),
+        0);
+    if (*expected ? !strstr(findings->refused, expected) : *findings->refused)
+        fail_msg("expected '%s', seen '%s'", expected, findings->refused);
+}
+
+/* The first call ends the start. `expected`: one of the differences, or "" if there is none. */
 static void expect_difference(struct scene *scene, const char *expected)
 {
-    CLEANUP(free_ptr) char *difference = NULL;
+    json_auto_t *document = NULL;
 
     if (!scene->list)
         scene->list = start_record_describe(scene->record, &scene->names);
     assert_non_null(json_object_get(scene->list, "files"));
-    difference = find_difference(scene);
-    assert_string_equal(difference ? difference : "", expected);
+    document = json_build("{so so sO}", "files", choose_entries(scene, "files"), "paths",
+                          choose_entries(scene, "paths"), "exempt",
+                          json_object_get(scene->list, "caches"));
+    expect_findings(scene, document, expected);
 }
 
 static void names_in_a_temporary_folder_come_and_go(void **state)
@@ -327,25 +337,243 @@ static void with_a_prefix_for_bytecode_each_module_counts(void **state)
     expect_difference(scene, PACKAGE "/imported.py has changed");
 }
 
-static void a_compile_cache_is_one_for_all_rules(void **state)
+static void start_writes(const struct scene *scene, const char *path)
 {
-    static const char *const cached[] = {"/root/.humming",
-                                         "/root/.humming/tmp/module/a.py",
-                                         "/root/.tilelang/cache/a/executable.so",
-                                         "/tmp/root/cutlass_python_cache",
-                                         "/tmp/root/quack_cache/a.o",
-                                         "/root/.nv",
-                                         "/root/.nv/ComputeCache/index",
-                                         "/data/triton_cache/a/b.so"};
+    put(scene, path);
+    lookups_note_open(&scene->record->lookups, call_with(scene, path),
+                      O_WRONLY | O_CREAT | O_TRUNC);
+}
+
+static void all_differences_are_named_once(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/app/a");
+    put(scene, "/app/b");
+    start_lists(scene, "/app");
+    start_reads(scene, "/app/a");
+    start_reads(scene, "/app/b");
+    expect_difference(scene, "");
+    put(scene, "/app/a");
+    drop(scene, "/app/b");
+    put(scene, "/app/c");
+    expect_difference(scene,
+                      "3 files differ: /app/a has changed since the workload read it; /app/b "
+                      "is gone; /app/c is new");
+}
+
+static void a_cache_may_lack_files_but_have_no_others(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/root/.cache/whisper/large.pt");
+    start_lists(scene, "/root");
+    start_lists(scene, "/root/.cache/whisper");
+    start_reads(scene, "/root/.cache/whisper/large.pt");
+    start_looks_at(scene, "/root/.cache/fetched");
+    start_writes(scene, "/root/.cache/fetched");
+    start_looks_at(scene, "/root/.cache/tuned.pt");
+    expect_difference(scene, "");
+    drop(scene, "/root/.cache/whisper/large.pt");
+    expect_difference(scene, "");
+    drop(scene, "/root/.cache");
+    expect_difference(scene, "");
+    for (int i = 0; i < 2; i++) {
+        put(scene, "/root/.cache/whisper/large.pt");
+        put(scene, "/root/.cache/fetched");
+    }
+    put(scene, "/root/.cache/whisper/larger.pt");
+    put(scene, "/root/.cache/tuned.pt");
+    expect_difference(scene, "4 files differ: ");
+}
+
+/* The words come from the text of a file that an argument has named. */
+static void add_words(struct scene *scene, const char *words)
+{
+    CLEANUP(close_fd) int fd = memfd_create("words", MFD_CLOEXEC);
+
+    assert_int_equal(file_write_all(fd, words, strlen(words)), 0);
+    (void)json_object_set_new(scene->names.named, "/words", json_true());
+    read_names_add_text(&scene->names, getpid(), "/words", fd);
+}
+
+static void only_the_name_of_a_setting_makes_a_folder_a_cache(void **state)
+{
+    static const struct {
+        const char *path;
+        unsigned facts;
+    } cases[] = {{"/a/x", FACT_IN_CACHE},
+                 {"/b/x", FACT_IN_CACHE},
+                 {"/c/x", FACT_IN_CACHE},
+                 {"/d/x", FACT_IN_COMPILE_CACHE},
+                 {"/e/x", 0},
+                 {"/f/x", 0},
+                 {"/g/x", 0},
+                 {"/tmp/x", 0},
+                 {"/app/x", 0}};
+    struct scene *scene = *state;
+
+    add_words(scene, "--cache-dir /a MODEL_CACHE=/b {\"cacheDir\": \"/c\"} TRITON_CACHE_DIR=/d "
+                     "cache_server.py /e --use-cache /f --no-cache-dir /g "
+                     "TORCHINDUCTOR_CACHE_DIR=/tmp XDG_CACHE_HOME=/app");
+    read_names_resolve_caches(&scene->names, "/app");
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_int_equal(read_names_find_facts(&scene->names, cases[i].path), cases[i].facts);
+}
+
+static void the_source_of_a_hard_link_is_read(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/data/model");
+    lookups_note_hard_link(&scene->record->lookups, call_with(scene, "/data/model"),
+                           call_with(scene, "/tmp/link"));
+    expect_difference(scene, "");
+    put(scene, "/data/model");
+    expect_difference(scene, "/data/model has changed");
+}
+
+/* Returns when the folder has got its last change. */
+static int64_t find_change_time(const struct scene *scene, const char *path)
+{
+    struct stat st;
+
+    assert_int_equal(fstatat(scene->root, path + 1, &st, 0), 0);
+    return st.st_ctim.tv_sec * 1000000000 + st.st_ctim.tv_nsec;
+}
+
+/* The recorder comes a second after the call. */
+static void start_has_listed_earlier(const struct scene *scene, const char *path)
+{
+    struct lookup *lookup = call_with(scene, path);
+
+    scene->record->lookups.now = find_change_time(scene, path) - 1000000000;
+    lookups_note_listing(&scene->record->lookups, lookup);
+}
+
+static void a_name_that_is_newer_than_the_listing_is_new(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/plugins/late");
+    start_has_listed_earlier(scene, "/plugins");
+    expect_difference(scene, "/plugins/late is new");
+}
+
+static void only_the_start_may_remove_a_name_before_the_listing_is_recorded(void **state)
+{
+    struct scene *scene = *state;
+    struct lookup *own;
+
+    put(scene, "/own/gone");
+    put(scene, "/other/gone");
+    drop(scene, "/own/gone");
+    drop(scene, "/other/gone");
+    start_has_listed_earlier(scene, "/own");
+    start_has_listed_earlier(scene, "/other");
+    own = call_with(scene, "/own/gone");
+    scene->record->lookups.now = find_change_time(scene, "/own") + 1;
+    lookups_note_change(&scene->record->lookups, own, LOOKUP_REMOVED);
+    expect_difference(scene, "/other has changed while the start listed it");
+    put(scene, "/own/new");
+    expect_difference(scene, "2 files differ: ");
+}
+
+static void a_record_without_its_beginning_is_incomplete(void **state)
+{
+    struct scene *scene = *state;
+
+    scene->record->has_executed = false;
+    scene->list = start_record_describe(scene->record, &scene->names);
+    assert_non_null(json_object_get(scene->list, "problem"));
+    assert_null(json_object_get(scene->list, "files"));
+}
+
+/* Writes an index as ldconfig(8) does, with one library for each path, between blanks. */
+static void put_library_cache(const struct scene *scene, const char *paths)
+{
+    static const struct timespec old[] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
+    enum { TEXTS = 512 };
+    uint32_t cache[256] = {0};
+    char *texts = (char *)cache + TEXTS;
+    CLEANUP(close_fd)
+    int fd = openat(scene->root, "etc/ld.so.cache", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+
+    memcpy(cache, "glibc-ld.so.cache1.1", sizeof "glibc-ld.so.cache1.1");
+    memcpy(texts, paths, strlen(paths) + 1);
+    for (char *rest = texts, *path; (path = strtok_r(NULL, " ", &rest));) {
+        uint32_t *library = &cache[12 + 6 * cache[5]++];
+
+        library[0] = 0x303;
+        library[1] = TEXTS + (uint32_t)(strrchr(path, '/') + 1 - texts);
+        library[2] = TEXTS + (uint32_t)(path - texts);
+    }
+    assert_int_equal(file_write_all(fd, cache, sizeof cache), 0);
+    assert_int_equal(futimens(fd, old), 0);
+}
+
+static void only_the_libraries_that_the_loader_was_asked_for_count(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/etc/");
+    put(scene, "/12/libused.so.1");
+    put(scene, "/bundled/libown.so");
+    put_library_cache(scene, "/12/libused.so.1 /lib/libunused.so");
+    start_reads(scene, "/etc/ld.so.cache");
+    start_reads(scene, "/12/libused.so.1");
+    start_reads(scene, "/bundled/libown.so");
+    start_looks_at(scene, "/lib/libwanted.so");
+    expect_difference(scene, "");
+    put_library_cache(scene, "/lib/libown.so /12/libused.so.1 /lib/libnew.so");
+    expect_difference(scene, "");
+    put_library_cache(scene, "/13/libused.so.1");
+    expect_difference(scene, "/etc/ld.so.cache has /13/libused.so.1 for libused.so.1 now");
+    put_library_cache(scene, "/12/libused.so.1 /opt/libwanted.so");
+    expect_difference(scene, "/etc/ld.so.cache has /opt/libwanted.so for libwanted.so now");
+    put_library_cache(scene, "");
+    expect_difference(scene, "/etc/ld.so.cache has nothing for libused.so.1 now");
+}
+
+static void a_log_may_grow_but_not_be_a_later_one(void **state)
+{
+    struct scene *scene = *state;
+    CLEANUP(close_fd) int fd = -1;
+    json_auto_t *document = NULL;
+    json_t *log;
+    json_int_t born;
+
+    put(scene, "/app.log");
+    fd = openat(scene->root, "app.log", O_PATH | O_CLOEXEC);
+    log = file_describe_log(fd);
+    born = json_integer_value(json_object_get(log, "born"));
+    document = json_build("{s[] s[{ss ss so}]}", "files", "paths", "path", "/app.log", "type",
+                          "file", "log", log);
+    put(scene, "/app.log");
+    expect_findings(scene, document, "");
+    (void)json_object_set_new(log, "inode", json_string("of another file"));
+    (void)json_object_set_new(log, "born", json_integer(born ? born - 1 : 0));
+    expect_findings(scene, document, "/app.log has been replaced");
+    /* The source was on another machine, and this log is older than that one. */
+    (void)json_object_set_new(log, "born", json_integer(born + 1));
+    expect_findings(scene, document, born ? "" : "/app.log has been replaced");
+}
+
+static void a_name_of_the_machine_counts_as_a_whole_word(void **state)
+{
+    json_auto_t *names = json_build("{sb sb}", "gpu-a", 1, "192.0.2.1", 1), *uses = json_array();
+    CLEANUP(error_done) struct error error = ERROR_INIT;
 
     (void)state;
-    for (size_t i = 0; i < sizeof cached / sizeof *cached; i++) {
-        assert_true(compile_cache_contains(cached[i]));
-        assert_int_equal(read_names_classify(NULL, cached[i], false), READ_EXEMPT);
-    }
-    assert_int_equal(read_names_classify(NULL, "/root/.nv/nvidia-application-profiles-rc", false),
-                     READ_COUNTS);
-    assert_false(compile_cache_contains("/root/.cache/torch_extensions/a/a.so"));
+    machine_names_search(names, "/srv/gpu-a2/xgpu-a/192.0.2.10", "a path", uses);
+    assert_int_equal(machine_names_check(uses, 0, &error), 0);
+    machine_names_search(names, "--announce=192.0.2.1:80", "an argument", uses);
+    machine_names_search(names, "/srv/hosts/gpu-a.json", "a path", uses);
+    machine_names_search(names, "/srv/hosts/gpu-a.yaml", "a second path", uses);
+    assert_int_equal(json_array_size(uses), 2);
+    assert_int_equal(json_array_remove(uses, 0), 0);
+    assert_true(machine_names_check(uses, 0, &error) < 0);
+    assert_non_null(strstr(error.message, "gpu-a in a path"));
 }
 
 static int load_list_with_values(size_t count)
@@ -383,7 +611,16 @@ int main(void)
         SCENE_TEST(the_names_of_a_restore_dont_count),
         SCENE_TEST(an_installed_file_that_was_only_looked_at_has_only_to_exist),
         SCENE_TEST(with_a_prefix_for_bytecode_each_module_counts),
-        cmocka_unit_test(a_compile_cache_is_one_for_all_rules),
+        SCENE_TEST(all_differences_are_named_once),
+        SCENE_TEST(a_cache_may_lack_files_but_have_no_others),
+        SCENE_TEST(only_the_name_of_a_setting_makes_a_folder_a_cache),
+        SCENE_TEST(the_source_of_a_hard_link_is_read),
+        SCENE_TEST(a_name_that_is_newer_than_the_listing_is_new),
+        SCENE_TEST(only_the_start_may_remove_a_name_before_the_listing_is_recorded),
+        SCENE_TEST(a_record_without_its_beginning_is_incomplete),
+        SCENE_TEST(only_the_libraries_that_the_loader_was_asked_for_count),
+        SCENE_TEST(a_log_may_grow_but_not_be_a_later_one),
+        cmocka_unit_test(a_name_of_the_machine_counts_as_a_whole_word),
         cmocka_unit_test(a_list_with_too_many_values_is_not_parsed),
     };
 

@@ -15,6 +15,7 @@
 #include "base/basic/text.h"
 #include "data/model/record.h"
 #include "fixture.h"
+#include "host/compare/models.h"
 
 #define HUB "models--o--n"
 #define INDEX "model.safetensors.index.json"
