@@ -11,6 +11,10 @@ enum {
     BACKOFF_MOST_SECONDS = 6 * 3600,
     /* The pause is then 16 minutes. The kubelet starts a container again within 5. */
     FAILURES_OF_LOST_SOURCE = 4,
+    AT_ONCE_SECONDS = 10,
+    AT_ONCE_FACTOR = 4,
+    /* Dates have whole seconds, so shorter runs can't be compared. */
+    COMPARABLE_SECONDS = 5,
     STORE_LEAST_SECONDS = 10,
     STORE_MOST_SECONDS = 120,
 };
@@ -86,6 +90,12 @@ unsigned auto_count_early_end(unsigned ends, bool failed, int64_t seconds)
     if (failed)
         return ends + 1;
     return ends < AUTO_FAULTS ? 0 : ends;
+}
+
+bool auto_has_ended_at_once(int64_t seconds, int64_t cold_seconds)
+{
+    return seconds <= AT_ONCE_SECONDS &&
+           cold_seconds >= MAX(AT_ONCE_FACTOR * seconds, COMPARABLE_SECONDS);
 }
 
 /* As after a lost source, the cold start that follows has to serve, and not to make a version. */

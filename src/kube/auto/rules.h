@@ -47,6 +47,11 @@ unsigned auto_count_failure(unsigned failures, const char *code);
  * resets the number. So a loop of crashes does not begin anew with the next version. */
 unsigned auto_count_early_end(unsigned ends, bool failed, int64_t seconds);
 
+/* Whether a copy that has ended with the status 0 after `seconds` has skipped its work, as does a
+ * server whose limit for idle time has passed since the save. `cold_seconds`: how long a cold start
+ * has run from being ready to such an end; 0: not known. */
+bool auto_has_ended_at_once(int64_t seconds, int64_t cold_seconds);
+
 /* Returns the number of failures for which a version stands that early ends have retired. */
 unsigned auto_failures_of_ends(unsigned ends);
 

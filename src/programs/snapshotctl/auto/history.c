@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -83,6 +84,9 @@ static struct history history_of_json(const json_t *json)
         .retry = history_number(json, "retry", UINT32_MAX),
         .ends = (unsigned)history_number(json, "ends", INT16_MAX),
         .finishes = json_is_true(json_object_get(json, "finishes")),
+        .work_seconds = (unsigned)history_number(json, "work_seconds", INT32_MAX),
+        .copy_finished = json_is_true(json_object_get(json, "copy_finished")),
+        .copy_seconds = (unsigned)history_number(json, "copy_seconds", INT32_MAX),
         .detached = run_of_json(json_object_get(json, "detached")),
         .cold_seconds = (unsigned)history_number(json, "cold_seconds", INT32_MAX),
         .reason =
@@ -106,14 +110,16 @@ void history_write(const char *state, const struct auto_identity *identity,
     CLEANUP(close_fd) int directory = open_histories(state);
     CLEANUP(free_ptr) char *name = text_format("%s.json", identity->id);
     json_auto_t *json = json_build(
-        "{sI sI sb sb si si sI si ss ss ss ss si sb so* sO}", "version",
+        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si so* sO}", "version",
         (json_int_t)history->version, "saved", (json_int_t)history->saved, "restored",
         (int)history->restored, "outdated", (int)history->outdated, "faults", (int)history->faults,
         "failures", (int)history->failures, "retry", (json_int_t)history->retry, "cold_seconds",
         (int)history->cold_seconds, "code", history->reason.code, "message",
         history->reason.message, "cold_code", history->why_cold.code, "cold_message",
         history->why_cold.message, "ends", (int)history->ends, "finishes", (int)history->finishes,
-        "detached", run_to_json(&history->detached), "parts", identity->parts);
+        "work_seconds", (int)history->work_seconds, "copy_finished", (int)history->copy_finished,
+        "copy_seconds", (int)history->copy_seconds, "detached", run_to_json(&history->detached),
+        "parts", identity->parts);
     CLEANUP(free_ptr) char *text = json_dumps(json, JSON_INDENT(2));
 
     if (directory >= 0 && text)
@@ -209,6 +215,7 @@ void history_note_restore(struct history *history, uint64_t version)
                                 .restored = true,
                                 .ends = history->ends,
                                 .finishes = history->finishes,
+                                .work_seconds = history->work_seconds,
                                 .cold_seconds = history->cold_seconds,
                                 .why_cold = history->why_cold};
 }
@@ -227,23 +234,41 @@ void history_note_failed_save(struct history *history, const struct error *failu
     history_back_off(history, failure, failure->code, now);
 }
 
+/* A job may have less to do than before. If a cold start ends like the copies, they were right. */
+static void note_cold_end(struct history *history, int64_t seconds, const struct history_end *end)
+{
+    history->finishes = !end->stopped && end->status == 0;
+    history->work_seconds = (unsigned)MAX(seconds - history->cold_seconds, 0);
+    if (!history->finishes || !history_has_retired(history, history->version) ||
+        !history->copy_finished ||
+        auto_has_ended_at_once(history->copy_seconds, history->work_seconds))
+        return;
+    history->faults = history->failures = history->ends = 0;
+    history->retry = 0;
+    history->reason = (struct auto_problem){0};
+}
+
 /* The status 0 is a failure for a server, but not for a program that has finished its work. */
 void history_note_end(struct history *history, const struct history_run *run,
                       const struct history_end *end)
 {
-    const bool failed = !end->stopped && (end->status != 0 || !history->finishes);
+    const int64_t seconds = MAX(end->date - run->begun, 0);
+    const bool failed = !end->stopped && (end->status != 0 || !history->finishes ||
+                                          auto_has_ended_at_once(seconds, history->work_seconds));
     CLEANUP(free_ptr) char *message = NULL;
 
     if (run->version == 0)
-        history->finishes = !end->stopped && end->status == 0;
+        note_cold_end(history, seconds, end);
     if (run->version == 0 || run->version != history->version || history->faults == AUTO_FAULTS)
         return;
-    history->ends = auto_count_early_end(history->ends, failed, end->date - run->begun);
+    history->ends = auto_count_early_end(history->ends, failed, seconds);
     if (!failed || history->ends < AUTO_FAULTS)
         return;
     message =
         text_format("%u restored programs in a row have ended, the last after %d s with status %d",
-                    history->ends, (int)(end->date - run->begun), end->status);
+                    history->ends, (int)seconds, end->status);
+    history->copy_finished = end->status == 0;
+    history->copy_seconds = (unsigned)seconds;
     history->faults = AUTO_FAULTS;
     history->failures = auto_failures_of_ends(history->ends);
     history->retry = end->date + auto_backoff_seconds(history->failures);

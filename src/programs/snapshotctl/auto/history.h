@@ -40,6 +40,9 @@ struct history {
     int64_t retry;               /* no save before this date */
     unsigned ends;               /* early ones of copies, of any version (auto_count_early_end()) */
     bool finishes;               /* the last cold start has ended by itself, with the status 0 */
+    unsigned work_seconds;       /* how long it had been ready then; 0: not known */
+    bool copy_finished;          /* the copy that has retired the version had the status 0 */
+    unsigned copy_seconds;       /* how long that one has run */
     struct history_run detached; /* whose end the next start looks for */
     unsigned cold_seconds;
     struct auto_problem reason;   /* of the last fault or failure */

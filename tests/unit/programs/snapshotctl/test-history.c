@@ -123,6 +123,51 @@ static void a_program_may_finish_as_it_does_after_a_cold_start(void **state)
     }
 }
 
+/* It takes 20 s to get ready. */
+static void finish_cold_start(struct history *history, int work_seconds)
+{
+    history_note_end(history, &(struct history_run){.begun = NOW - 20 - work_seconds},
+                     &(struct history_end){.date = NOW});
+}
+
+static void copies_that_end_at_once_count_with_any_status(void **state)
+{
+    static const struct {
+        int cold, copy;
+        bool counts;
+    } rows[] = {{8, 0, true},  {8, 2, true},  {600, 10, true},  {8, 7, false},
+                {4, 0, false}, {0, 0, false}, {600, 11, false}, {-5, 0, false}};
+
+    (void)state;
+    for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
+        struct history history = {0};
+
+        history_note_save(&history, 1, 20, NOW);
+        finish_cold_start(&history, rows[k].cold);
+        for (unsigned i = 1; i <= AUTO_FAULTS; i++)
+            assert_int_equal(end_copy(&history, 1, rows[k].copy, 0, false),
+                             rows[k].counts && i == AUTO_FAULTS);
+    }
+}
+
+static void a_cold_start_that_ends_at_once_excuses_the_copies(void **state)
+{
+    (void)state;
+    for (int status = 0; status <= 1; status++) {
+        struct history history = {0};
+
+        history_note_save(&history, 1, 20, NOW);
+        finish_cold_start(&history, 60);
+        for (unsigned i = 0; i < AUTO_FAULTS; i++)
+            (void)end_copy(&history, 1, 1, status, false);
+        finish_cold_start(&history, 60);
+        assert_true(history_has_retired(&history, 1));
+        finish_cold_start(&history, 1);
+        assert_int_equal(history_has_retired(&history, 1), status != 0);
+        assert_int_equal(may_save(&history, NOW), status == 0);
+    }
+}
+
 static void troubles_of_the_machine_replace_no_version(void **state)
 {
     static const char *const codes[] = {"store-unreachable", "cuda-gpu-full", "disk-full",
@@ -170,6 +215,8 @@ int main(void)
         cmocka_unit_test(edits_are_no_failures),
         cmocka_unit_test(early_ends_outlive_their_version),
         cmocka_unit_test(a_program_may_finish_as_it_does_after_a_cold_start),
+        cmocka_unit_test(copies_that_end_at_once_count_with_any_status),
+        cmocka_unit_test(a_cold_start_that_ends_at_once_excuses_the_copies),
         cmocka_unit_test(troubles_of_the_machine_replace_no_version),
         cmocka_unit_test(a_new_version_has_no_faults),
         cmocka_unit_test(ids_of_the_label_and_of_users_are_not_ours),
