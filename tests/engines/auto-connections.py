@@ -2,6 +2,7 @@
 """`snapshotctl run --auto` and copies that would be worse than a cold start (docs/reference/flag.md)."""
 import contextlib
 import json
+import shutil
 import socket
 
 import pytest
@@ -144,9 +145,13 @@ def test_the_next_start_finds_how_a_detached_copy_has_ended(machine):
                 machine.must("stop", "web")
 
 
-def test_edits_cause_no_back_off(machine):
+def test_saves_pause_after_three_snapshots_that_were_never_restored(machine):
     command = ["sh", "-c", 'read line <settings; exec "$@"', "sh", *vllm()]
-    for number in range(4):
+    for number in range(3):
         (machine.folder / "settings").write_text("#" * number + "\n")
         expect_saved(machine, command, "--engine", "vllm", why="[file-changed]" if number else "[snapshot-missing]")
-    expect_restored(machine, command, "--engine", "vllm")
+    (machine.folder / "settings").write_text("the last edit\n")
+    contains(expect_unsaved(machine, command, "--engine", "vllm", why="settings has changed"),
+             "The last 3 snapshots were never restored", f"unless you remove {machine.folder}/store/.auto ")
+    shutil.rmtree(machine.folder / "store/.auto")
+    expect_saved(machine, command, "--engine", "vllm", why="[file-changed]")

@@ -129,6 +129,10 @@ spec:
                   type: integer
                   format: int64
                   description: Failed saves and useless versions since the last version that was restored.
+                unusedVersions:
+                  type: integer
+                  format: int64
+                  description: Versions in a row that a change has outdated before their first restore.
                 retryAt:
                   type: string
                   format: date-time

@@ -11,6 +11,7 @@ enum {
     BACKOFF_MOST_SECONDS = 6 * 3600,
     /* The pause is then 16 minutes. The kubelet starts a container again within 5. */
     FAILURES_OF_LOST_SOURCE = 4,
+    UNUSED_MOST_SECONDS = 16 * 60,
     AT_ONCE_SECONDS = 10,
     AT_ONCE_FACTOR = 4,
     /* Dates have whole seconds, so shorter runs can't be compared. */
@@ -111,6 +112,15 @@ unsigned auto_backoff_seconds(unsigned failures)
     for (unsigned i = 2; i < failures && pause < BACKOFF_MOST_SECONDS; i++)
         pause *= 4;
     return failures > 1 ? MIN(pause, BACKOFF_MOST_SECONDS) : 0;
+}
+
+/* A program that changes its own files looks like a developer who edits them. The pause stays
+ * short, because the developer's last version is worth a snapshot. */
+unsigned auto_unused_seconds(unsigned versions)
+{
+    if (versions < AUTO_UNUSED_VERSIONS)
+        return 0;
+    return MIN(auto_backoff_seconds(versions - AUTO_UNUSED_VERSIONS + 2), UNUSED_MOST_SECONDS);
 }
 
 /* If the store stays away, the start is at most half a cold start late. But a server that restarts

@@ -13,6 +13,8 @@ enum {
     AUTO_EARLY_SECONDS = 30 * 60,
     /* The number of templates of one workload that are saved although none is ever restored. */
     AUTO_LONE_TEMPLATES = 3,
+    /* After so many versions in a row that were edited before any restore, saves pause. */
+    AUTO_UNUSED_VERSIONS = 3,
     /* How long a start waits for a save that has begun. */
     AUTO_WAIT_SECONDS = 120,
     /* How long a snapshot stays unused, if its workload may come back. */
@@ -26,7 +28,7 @@ enum {
 bool is_outdated_snapshot(const char *code);
 
 /* Whether a version is outdated with this code because the user has changed a file, the model or
- * the container. That is no failure, however often it happens. */
+ * the container. That is no failure, but see auto_unused_seconds(). */
 bool is_edited_workload(const char *code);
 
 /* Whether the version that replaces one with this code must share no data with it. */
@@ -58,6 +60,10 @@ unsigned auto_failures_of_ends(unsigned ends);
 /* Returns the pause before the next save. The first failure is repeated at once. Then the pause is
  * 1, 4, 16 minutes and so on. */
 unsigned auto_backoff_seconds(unsigned failures);
+
+/* Returns the pause before the next save after so many versions in a row that an edit has outdated
+ * before their first restore: none, then 1, 4 and at most 16 minutes. */
+unsigned auto_unused_seconds(unsigned versions);
 
 /* Returns how long a start waits for a store that is away. `cold_seconds`: 0 if unknown. */
 unsigned auto_store_seconds(unsigned cold_seconds);

@@ -238,7 +238,7 @@ static void note_restore(struct auto_status *status, const struct auto_pod *pod)
     if (version->retired)
         return;
     if (version->witness_count == 0 && !version->outdated) {
-        status->failures = 0;
+        status->failures = status->unused = 0;
         status->tried_count = 0;
         status->retry_usec = 0;
     }
@@ -516,8 +516,8 @@ static void note_lone_template(struct auto_status *status, const struct auto_fac
     status->skipped = skipped;
 }
 
-/* The pause after a version that was never restored counts from its save, so it delays nothing if
- * that was long ago. */
+/* The pause after a faulty version that was never restored counts from its save, so it delays
+ * nothing if that was long ago. */
 static void note_outdated(struct auto_status *status, const struct auto_facts *facts,
                           const struct auto_pod *pod)
 {
@@ -528,8 +528,12 @@ static void note_outdated(struct auto_status *status, const struct auto_facts *f
     record_auto_event(facts, KUBE_EVENT_NORMAL, "Outdated",
                       "Pod %s can't use version %" PRIu64 ": %s [%s]", pod->name, version->number,
                       status->reason.message, status->reason.code);
-    if (version->witness_count == 0 && !is_edited_workload(status->reason.code))
+    if (version->witness_count > 0)
+        return;
+    if (!is_edited_workload(status->reason.code))
         back_off(status, NULL, version->saved_usec);
+    else if (auto_unused_seconds(++status->unused) > 0)
+        status->retry_usec = facts->now_usec + auto_unused_seconds(status->unused) * SECOND_USEC;
 }
 
 static void choose_source(struct auto_status *status, const struct auto_facts *facts)
@@ -624,6 +628,11 @@ static bool answer_without_version(const struct auto_status *status, const struc
     if (is_unsupported(status))
         return answer_cold(answer, status->reason);
     retry = kube_time(status->retry_usec);
+    if (status->unused >= AUTO_UNUSED_VERSIONS && is_edited_workload(status->reason.code))
+        return answer_cold(answer, format_problem("auto-backoff",
+                                                  "No pod is saved before %s, because the last %u "
+                                                  "versions were never restored: %s",
+                                                  retry, status->unused, status->reason.message));
     return answer_cold(answer,
                        format_problem("auto-backoff",
                                       "No pod is saved before %s; the last reason was %s: %s",

@@ -75,6 +75,7 @@ struct auto_status {
     struct auto_problem reason; /* what keeps pods from being restored, until one is */
     struct auto_condition ready, saved;
     unsigned failures;  /* of saves and versions, since the last version that was restored */
+    unsigned unused;    /* versions in a row that were edited before any restore */
     int64_t retry_usec; /* no source is chosen before */
     unsigned ends;      /* early ones of copies, of any version (auto_count_early_end()) */
     int64_t ended_usec; /* the last of them, by the clock of its node */

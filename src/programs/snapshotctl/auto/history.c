@@ -81,6 +81,7 @@ static struct history history_of_json(const json_t *json)
         .outdated = json_is_true(json_object_get(json, "outdated")),
         .faults = (unsigned)history_number(json, "faults", AUTO_FAULTS),
         .failures = (unsigned)history_number(json, "failures", INT32_MAX),
+        .unused = (unsigned)history_number(json, "unused", INT16_MAX),
         .retry = history_number(json, "retry", UINT32_MAX),
         .ends = (unsigned)history_number(json, "ends", INT16_MAX),
         .finishes = json_is_true(json_object_get(json, "finishes")),
@@ -110,7 +111,7 @@ void history_write(const char *state, const struct auto_identity *identity,
     CLEANUP(close_fd) int directory = open_histories(state);
     CLEANUP(free_ptr) char *name = text_format("%s.json", identity->id);
     json_auto_t *json = json_build(
-        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si so* sO}", "version",
+        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si si so* sO}", "version",
         (json_int_t)history->version, "saved", (json_int_t)history->saved, "restored",
         (int)history->restored, "outdated", (int)history->outdated, "faults", (int)history->faults,
         "failures", (int)history->failures, "retry", (json_int_t)history->retry, "cold_seconds",
@@ -118,8 +119,8 @@ void history_write(const char *state, const struct auto_identity *identity,
         history->reason.message, "cold_code", history->why_cold.code, "cold_message",
         history->why_cold.message, "ends", (int)history->ends, "finishes", (int)history->finishes,
         "work_seconds", (int)history->work_seconds, "copy_finished", (int)history->copy_finished,
-        "copy_seconds", (int)history->copy_seconds, "detached", run_to_json(&history->detached),
-        "parts", identity->parts);
+        "copy_seconds", (int)history->copy_seconds, "unused", (int)history->unused, "detached",
+        run_to_json(&history->detached), "parts", identity->parts);
     CLEANUP(free_ptr) char *text = json_dumps(json, JSON_INDENT(2));
 
     if (directory >= 0 && text)
@@ -209,6 +210,17 @@ static void history_back_off(struct history *history, const struct error *failur
     history->reason = auto_problem_of(failure->code, failure->message);
 }
 
+/* The pause counts from now, so it also spares a program that is seldom started some saves. */
+static void note_unused_version(struct history *history, const struct error *failure, int64_t now)
+{
+    const unsigned seconds = auto_unused_seconds(++history->unused);
+
+    if (seconds == 0 || history->retry > now + seconds)
+        return;
+    history->retry = now + seconds;
+    history->reason = auto_problem_of(failure->code, failure->message);
+}
+
 void history_note_restore(struct history *history, uint64_t version)
 {
     *history = (struct history){.version = version,
@@ -287,10 +299,13 @@ bool history_note_failed_restore(struct history *history, uint64_t version,
     if (version > 0 && version != history->version)
         history_set_version(history, version);
     if (is_outdated_snapshot(failure->code) || error_is(failure, "own-privileges")) {
+        const bool is_unused = history->version > 0 && !history->restored && !history->outdated;
+
         /* The pause counts from the save, so it delays nothing if that was long ago. */
-        if (history->version > 0 && !history->restored && !history->outdated &&
-            !is_edited_workload(failure->code))
+        if (is_unused && !is_edited_workload(failure->code))
             history_back_off(history, failure, NULL, history->saved ? history->saved : now);
+        else if (is_unused && history->saved)
+            note_unused_version(history, failure, now);
         history->outdated = true;
         return true;
     }
@@ -307,10 +322,16 @@ int history_check_save(const struct history *history, const struct history_sibli
                        int64_t now, struct error *error)
 {
     CLEANUP(free_ptr) char *date = clock_format_date((time_t)history->retry);
+    const unsigned longest =
+        MAX(auto_backoff_seconds(history->failures), auto_unused_seconds(history->unused));
     /* A date too far ahead is from a clock that was wrong. */
-    const bool waits =
-        now < history->retry && history->retry - now <= auto_backoff_seconds(history->failures);
+    const bool waits = now < history->retry && history->retry - now <= longest;
 
+    if (waits && history->unused >= AUTO_UNUSED_VERSIONS &&
+        is_edited_workload(history->reason.code))
+        return error_set(error, "auto-backoff", 0,
+                         "The last %u snapshots were never restored. No save until %s",
+                         history->unused, date);
     if (waits)
         return error_set(error, "auto-backoff", 0, "No save until %s", date);
     if (!history->known && siblings->lone >= AUTO_LONE_TEMPLATES)

@@ -37,6 +37,7 @@ struct history {
     bool restored, outdated;
     unsigned faults;             /* failed restores of that version in a row */
     unsigned failures;           /* saves in a row that have failed or were of no use */
+    unsigned unused;             /* own versions in a row that were edited before any restore */
     int64_t retry;               /* no save before this date */
     unsigned ends;               /* early ones of copies, of any version (auto_count_early_end()) */
     bool finishes;               /* the last cold start has ended by itself, with the status 0 */

@@ -65,18 +65,30 @@ static void versions_that_are_never_restored_wait_from_their_save(void **state)
     }
 }
 
-static void edits_are_no_failures(void **state)
+static void edits_cause_only_short_pauses(void **state)
 {
+    static const int pauses[] = {0, 0, 60, 240, 960, 960};
     const struct error failure = failure_of("file-changed");
     struct history history = {0};
 
     (void)state;
-    for (unsigned version = 1; version <= 9; version++) {
-        history_note_save(&history, version, 20, NOW);
+    for (unsigned version = 1; version <= sizeof pauses / sizeof *pauses; version++) {
+        const int pause = pauses[version - 1];
+
+        history_note_save(&history, version, 20, NOW - DAY);
+        /* Starts during the pause don't extend it. */
+        assert_true(history_note_failed_restore(&history, version, &failure, NOW));
+        assert_true(history_note_failed_restore(&history, version, &failure, NOW + 1));
+        assert_true(may_save(&history, NOW + pause));
+        assert_true(pause == 0 || !may_save(&history, NOW + pause - 1));
+    }
+    assert_int_equal(history.failures, 0);
+    history_note_restore(&history, 7);
+    /* Nor do the versions of other machines count. */
+    for (unsigned version = 7; version < 12; version++) {
         assert_true(history_note_failed_restore(&history, version, &failure, NOW));
         assert_true(may_save(&history, NOW));
     }
-    assert_int_equal(history.failures, 0);
 }
 
 /* Returns whether that has retired the version. */
@@ -212,7 +224,7 @@ int main(void)
         cmocka_unit_test(failed_saves_wait_longer_each_time),
         cmocka_unit_test(a_lost_source_waits_at_once),
         cmocka_unit_test(versions_that_are_never_restored_wait_from_their_save),
-        cmocka_unit_test(edits_are_no_failures),
+        cmocka_unit_test(edits_cause_only_short_pauses),
         cmocka_unit_test(early_ends_outlive_their_version),
         cmocka_unit_test(a_program_may_finish_as_it_does_after_a_cold_start),
         cmocka_unit_test(copies_that_end_at_once_count_with_any_status),

@@ -449,18 +449,32 @@ static void fail_to_save(struct bench *bench, struct auto_pod *pod)
     finish(bench, pod, AUTO_NOT_SAVED, 0, "io-uring-in-use");
 }
 
-static void test_edits_are_no_failures(void **state)
+static struct auto_pod *find_edited(struct bench *bench, uint64_t version)
 {
+    struct auto_pod *pod = find_outdated(bench, version);
+
+    pod->report.why_outdated = auto_problem_of("file-changed", "why");
+    return pod;
+}
+
+static void test_edits_cause_only_short_pauses(void **state)
+{
+    static const int minutes[] = {0, 0, 1, 4, 16, 16};
     struct bench *bench = *state;
 
     save(bench, add_pod(bench, "a"), 1);
-    for (uint64_t version = 1; version < 9; version++) {
-        struct auto_pod *pod = find_outdated(bench, version);
-
-        pod->report.why_outdated = auto_problem_of("file-changed", "why");
-        save(bench, pod, version + 1);
+    for (uint64_t version = 1; version <= 6; version++) {
+        if (minutes[version - 1] > 0) {
+            assert_int_equal(ask(bench, find_edited(bench, version)), AUTO_START_COLD);
+            assert_int_equal(bench->due, bench->facts.now_usec + minutes[version - 1] * MINUTE);
+            bench->facts.now_usec = bench->due;
+        }
+        save(bench, find_edited(bench, version), version + 1);
     }
     assert_int_equal(bench->status.failures, 0);
+    restore(bench, "a", "");
+    for (uint64_t version = 7; version <= 9; version++)
+        save(bench, find_edited(bench, version), version + 1);
 }
 
 static void test_late_agents_are_no_failures(void **state)
@@ -662,7 +676,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_owners_are_bounded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_second_pod_ends_skipping, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_trouble_shows_until_its_cure, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_edits_are_no_failures, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_edits_cause_only_short_pauses, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_late_agents_are_no_failures, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_early_ends_retire_versions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_each_revision_has_one_attempt, set_up, tear_down),
