@@ -33,7 +33,7 @@ def test_the_first_start_is_saved_and_the_next_one_restored(machine):
     shell = {"SHLVL": "7", "OLDPWD": "/srv", "SSH_CONNECTION": "a b", "INVOCATION_ID": "1", "TERM": "other"}
     copy = Start(machine, vllm("--test-gpu"), variables=shell)
     equal(copy.text(), text)
-    contains(copy.line(), f"restored {snapshots(machine)[0][0]}@1 in ")
+    contains(copy.line(), f"restored {snapshots(machine)[0][0]}@1 in ", " ago. Its cold start took ")
     equal(copy.stop(), 0)
     equal(read(copy.output).splitlines(), ["POST /checkpoint/restore", *["POST /v1/completions"] * 2],
           "the wake, the canary and the client")

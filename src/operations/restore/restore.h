@@ -80,7 +80,7 @@ struct restore_result {
     char *reference;          /* ID@VERSION */
     double seconds;
     json_t *phases;
-    json_t *shared_generators; /* RESEED_SHARED_MEMBER, which is untrusted; or NULL */
+    json_t *manifest; /* of the snapshot; its optional members are untrusted */
 };
 
 /* Restores a workload. `ret_supervisor` is for a terminal that stays attached; the caller frees it

@@ -16,7 +16,6 @@
 #include "data/store/store.h"
 #include "host/criu/images/credentials.h"
 #include "host/criu/images/renewed.h"
-#include "host/memory/reseed.h"
 #include "host/reads/recorder.h"
 #include "host/records/connections.h"
 #include "host/state/remap.h"
@@ -599,8 +598,7 @@ int restore_run(const struct restore_request *request, struct restore_result *re
         .reference = text_copy_or_null(restore.workload.snapshot),
         .seconds = phases_seconds(&restore.common.phases),
         .phases = json_incref(restore.common.phases.list),
-        .shared_generators = json_incref(
-            json_object_get(snapshot_manifest(restore.common.snapshot), RESEED_SHARED_MEMBER)),
+        .manifest = json_incref((json_t *)(uintptr_t)snapshot_manifest(restore.common.snapshot)),
     };
     restore.workload = WORKLOAD_INIT;
     *ret_supervisor = restore.supervisor;
@@ -613,6 +611,6 @@ void restore_result_done(struct restore_result *result)
     free(result->log);
     free(result->reference);
     json_decref(result->phases);
-    json_decref(result->shared_generators);
+    json_decref(result->manifest);
     *result = (struct restore_result){0};
 }

@@ -47,6 +47,7 @@ struct container_restore_result {
     json_t *helper;  /* the output of nsrestore */
     double seconds;
     json_t *phases;
+    json_t *manifest; /* as in struct restore_result */
 };
 
 /* Restores a snapshot into a container. The caller frees `ret_result` with

@@ -608,6 +608,7 @@ int container_restore_run(const struct container_restore_request *request,
         .helper = target_helper_finish(&restore.helper),
         .seconds = phases_seconds(&restore.common.phases),
         .phases = json_incref(restore.common.phases.list),
+        .manifest = json_incref((json_t *)(uintptr_t)snapshot_manifest(restore.common.snapshot)),
     };
     return 0;
 }
@@ -617,5 +618,6 @@ void container_restore_result_done(struct container_restore_result *result)
     free(result->reference);
     json_decref(result->helper);
     json_decref(result->phases);
+    json_decref(result->manifest);
     *result = (struct container_restore_result){0};
 }

@@ -10,6 +10,7 @@
 #include "data/snapshot/snapshot.h"
 #include "data/store/store.h"
 #include "host/container/view.h"
+#include "kube/auto/origin.h"
 #include "kube/client/object.h"
 #include "operations/restore/container/restore.h"
 #include "programs/agent/operations/answer.h"
@@ -108,6 +109,18 @@ static int check_no_leftovers(int progress_file, struct error *error)
                      "An earlier restore was killed, and has left its files in the container");
 }
 
+/* Nobody has chosen the snapshot of a pod with the label, so its event says what the copy is. */
+static void record_origin(struct operation *operation, const json_t *manifest)
+{
+    CLEANUP(free_ptr) char *age = auto_origin_age(manifest, time(NULL));
+    CLEANUP(free_ptr) char *services = auto_origin_services(manifest);
+
+    if (age)
+        (void)json_object_set_new(operation->result, "age", json_string(age));
+    if (services)
+        (void)json_object_set_new(operation->result, "services", json_string(services));
+}
+
 static int restore_snapshot(struct operation *operation, struct error *error)
 {
     const struct order *order = operation->order;
@@ -131,6 +144,8 @@ static int restore_snapshot(struct operation *operation, struct error *error)
     (void)json_object_set_new(operation->result, "seconds", json_real(result.seconds));
     record_processes(operation, result.pid, result.inner_pid);
     (void)json_object_set(operation->result, "phases", result.phases);
+    if (order->asks_again)
+        record_origin(operation, result.manifest);
     container_restore_result_done(&result);
     return 0;
 }

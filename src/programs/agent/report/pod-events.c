@@ -115,6 +115,8 @@ static char *error_text(const struct agent_settings *settings, const struct pod 
 static char *success_text(enum request_kind kind, const json_t *result)
 {
     const char *snapshot = kube_text(result, "snapshot");
+    const char *age = json_member_text(result, "age"),
+               *services = json_member_text(result, "services");
     double seconds = json_number_value(json_object_get(result, "seconds"));
     double frozen = json_number_value(json_object_get(result, "frozen_seconds"));
     CLEANUP(free_ptr) char *size = text_bytes((uint64_t)kube_number(result, "bytes"));
@@ -131,7 +133,8 @@ static char *success_text(enum request_kind kind, const json_t *result)
                            "has changed since, use another id or version",
                            snapshot);
     if (kind == REQUEST_RESTORE)
-        return text_format("Restored from snapshot %s in %.2f s", snapshot, seconds);
+        return text_format("Restored from snapshot %s in %.2f s%s%s%s%s", snapshot, seconds,
+                           *age ? ", " : "", age, *services ? ". " : "", services);
     return text_format("Snapshot %s is complete: %s in %.2f s, %.2f s of them frozen", snapshot,
                        size, seconds, frozen);
 }

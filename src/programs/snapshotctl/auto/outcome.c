@@ -137,6 +137,19 @@ static void append_cold_start(struct buffer *line, const struct auto_outcome *ou
                             outcome->displaced, outcome->displaced == 1 ? "" : "s");
 }
 
+static void append_restore(struct buffer *line, const struct auto_outcome *outcome)
+{
+    CLEANUP(free_ptr) char *time = text_duration(outcome->seconds);
+
+    (void)buffer_printf(line, "restored %s@%" PRIu64 " in %s", outcome->id, outcome->version, time);
+    if (outcome->age)
+        (void)buffer_printf(line, ", %s", outcome->age);
+    if (outcome->cold_seconds > 0)
+        (void)buffer_printf(line, ". Its cold start took %u s", outcome->cold_seconds);
+    if (outcome->services)
+        (void)buffer_printf(line, ". %s", outcome->services);
+}
+
 /* A note ends with its code in brackets. Most are about a snapshot. */
 static void append_note_codes(struct buffer *line, const struct auto_outcome *outcome)
 {
@@ -170,17 +183,13 @@ static void append_note_codes(struct buffer *line, const struct auto_outcome *ou
 
 char *auto_outcome_format(const struct auto_outcome *outcome, const char *state, bool verbose)
 {
-    CLEANUP(free_ptr) char *time = text_duration(outcome->seconds);
     struct buffer line = BUFFER_INIT(OUTCOME_MAXIMUM);
 
     (void)buffer_printf(&line, "snapshotctl: ");
     if (outcome->not_restored.code)
         append_cold_start(&line, outcome, state, verbose);
     else
-        (void)buffer_printf(&line, "restored %s@%" PRIu64 " in %s", outcome->id, outcome->version,
-                            time);
-    if (!outcome->not_restored.code && outcome->cold_seconds > 0)
-        (void)buffer_printf(&line, ". Its cold start took %u s", outcome->cold_seconds);
+        append_restore(&line, outcome);
     if (!verbose)
         append_note_codes(&line, outcome);
     for (size_t i = 0; verbose && i < json_array_size(outcome->notes); i++) {
@@ -207,5 +216,7 @@ void auto_outcome_done(struct auto_outcome *outcome)
 {
     error_done(&outcome->not_restored);
     error_done(&outcome->not_saved);
+    free(outcome->age);
+    free(outcome->services);
     json_decref(outcome->notes);
 }

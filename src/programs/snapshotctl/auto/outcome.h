@@ -18,6 +18,7 @@ struct auto_outcome {
     double seconds;                     /* until the program was left to its clients */
     bool includes_load;                 /* otherwise they have passed before its start */
     unsigned cold_seconds;              /* for a restore; 0: not known */
+    char *age, *services;               /* for a restore, from kube/auto/origin.h; or NULL */
     uint64_t bytes;                     /* of a save */
     unsigned displaced;                 /* ids that the quota has cost */
     bool was_restarted;                 /* because its save has hurt it */

@@ -9,6 +9,8 @@
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
 #include "host/criu/find.h"
+#include "host/memory/reseed.h"
+#include "kube/auto/origin.h"
 #include "operations/restore/restore.h"
 #include "programs/snapshotctl/auto/retention.h"
 #include "programs/snapshotctl/auto/variables.h"
@@ -76,6 +78,14 @@ static void note_shared_generators(const json_t *list, struct reporter *reporter
                        names.data);
 }
 
+static void send_origin(const struct attempt_child *child, const json_t *manifest)
+{
+    CLEANUP(free_ptr) char *age = auto_origin_age(manifest, time(NULL));
+    CLEANUP(free_ptr) char *services = auto_origin_services(manifest);
+
+    attempt_send_values(child, json_build("{ss* ss*}", "age", age, "services", services));
+}
+
 static int restore_version(struct attempt_child *child, struct store *store, uint64_t version,
                            struct error *error)
 {
@@ -109,9 +119,11 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
     r = restore_run(&request, &result, &supervisor, error);
     if (r < 0)
         return r;
-    note_shared_generators(result.shared_generators, &child->reporter);
+    note_shared_generators(json_object_get(result.manifest, RESEED_SHARED_MEMBER),
+                           &child->reporter);
     auto_variables_note_former_keys(work->request, result.workload.root, &child->reporter);
     auto_variables_note_shared_keys(work->request, &child->reporter);
+    send_origin(child, result.manifest);
     attempt_send_values(child, json_build("{ss si}", "name", result.workload.name, "supervisor",
                                           (int)supervisor.pid));
     return 0;

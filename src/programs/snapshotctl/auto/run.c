@@ -59,6 +59,12 @@ static uint64_t attempt_number(const struct attempt *attempt, const char *name)
     return (uint64_t)json_integer_value(json_object_get(attempt->values, name));
 }
 
+/* Returns NULL if it is missing. The caller frees it. */
+static char *attempt_text(const struct attempt *attempt, const char *name)
+{
+    return text_copy_or_null(json_string_value(json_object_get(attempt->values, name)));
+}
+
 static char *format_outcome(struct auto_start *start)
 {
     struct auto_outcome *outcome = &start->outcome;
@@ -143,6 +149,8 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
     outcome->version = attempt_number(&attempt, "version");
     start->run = watch_begin(start->state, name, outcome->version);
     outcome->cold_seconds = start->history.cold_seconds;
+    outcome->age = attempt_text(&attempt, "age");
+    outcome->services = attempt_text(&attempt, "services");
     print_line(start, format_outcome(start));
     history_note_restore(&start->history, outcome->version);
     history_write(start->state, &start->identity, &start->history);

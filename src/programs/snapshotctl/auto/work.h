@@ -22,7 +22,8 @@ struct auto_work {
 };
 
 /* Restores the newest version. Values: "version" as soon as that is known; after a success the
- * "name" and the "supervisor" of the workload. */
+ * "name" and the "supervisor" of the workload, and maybe "age" and "services" (kube/auto/origin.h).
+ */
 void auto_restore(struct attempt_child *child);
 
 /* Saves a workload when it is ready, and lets it continue. Values after a success: "version",

@@ -93,6 +93,23 @@ static void only_notes_that_ask_for_something_are_named(void **state)
                 "note: B [canary-weak]");
 }
 
+static void a_restore_names_its_age_and_the_services_of_its_start(void **state)
+{
+    CLEANUP(auto_outcome_done)
+    struct auto_outcome outcome = {.id = "auto-a",
+                                   .version = 1,
+                                   .seconds = 2,
+                                   .cold_seconds = 20,
+                                   .age = text_copy("saved 3 h ago"),
+                                   .services = text_copy("Not asked: a:1")};
+
+    (void)state;
+    expect_line(
+        auto_outcome_format(&outcome, "/state", false),
+        "snapshotctl: restored auto-a@1 in 2.00 s, saved 3 h ago. Its cold start took 20 s. "
+        "Not asked: a:1");
+}
+
 static void hints_are_short_and_name_only_options_of_run(void **state)
 {
     size_t count;
@@ -120,6 +137,7 @@ int main(void)
         cmocka_unit_test(only_the_reason_of_the_save_has_its_text),
         cmocka_unit_test(a_pause_names_its_cause),
         cmocka_unit_test(only_notes_that_ask_for_something_are_named),
+        cmocka_unit_test(a_restore_names_its_age_and_the_services_of_its_start),
         cmocka_unit_test(hints_are_short_and_name_only_options_of_run),
     };
 
