@@ -7,7 +7,7 @@ import sys
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, vllm
 
-from harness import check, contains, equal, run
+from harness import check, contains, equal, read, run
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -50,6 +50,20 @@ def server(route, status=200, host="127.0.0.1"):
 def test_a_url_stands_for_a_profile(machine, url, command):
     equal(expect_saved(machine, command, "--ready", url), 3, "the requests until the server was ready")
     equal(expect_restored(machine, command, "--ready", url), 3, "the requests that the copy knows of")
+
+
+def test_a_program_that_answers_while_it_loads_is_saved_when_it_is_idle(machine):
+    loads = SERVER.replace("def do_POST(self):", """    if asked == 3:
+            self.connection.shutdown(1)
+            while time.process_time() < 1: pass
+            print("loaded", flush=True)
+    def do_POST(self):""").replace("signal, sys", "signal, sys, time")
+    command = [sys.executable, "-ISc", loads, *server("/health")[3:]]
+    for way, output in (", and saved ", "loaded\n"), ("restored ", ""):
+        start = Start(machine, command, "--ready", f"{PORT}/health")
+        contains(start.line(), way)
+        start.text()
+        equal((start.stop(), read(start.output)), (0, output), "the status, and whether it has loaded")
 
 
 @pytest.mark.long

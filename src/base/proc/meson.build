@@ -4,7 +4,7 @@ proc_lib = static_library('proc',
   'connection-filter.c', 'io-uring.c', 'namespaces.c', 'netfilter.c', 'open-as.c', 'outputs.c', 'pagemap.c',
   'parse.c', 'privileges.c', 'process.c', 'processor.c', 'restricted-files.c', 'security-module.c',
   'socket-file.c', 'socket-owners.c', 'sockets.c', 'terminal-queue.c',
-  'thread-id.c', 'tree.c',
+  'thread-id.c', 'tree.c', 'usage.c',
   include_directories: source_dir)
 proc = declare_dependency(link_with: proc_lib, include_directories: source_dir, dependencies: [basic])
 

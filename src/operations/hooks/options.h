@@ -30,6 +30,7 @@ struct hooks_options {
     bool skip_canary;
     bool is_fresh; /* the source has had no traffic */
     bool is_gated; /* and gets none before HOOKS_AWAKE, which a wrong answer therefore prevents */
+    bool awaits_idle; /* after `ready`, unless the recipe has a warm-up or a canary (idle.h) */
     bool notes_waits; /* somebody watches, and wants to know why the source is not ready */
     hook_attempt_observer *on_ready_attempt; /* for the actions of `ready` */
     /* `pid` and `inner_pid`: the first process of the copy, from HOOKS_RUNNING on. */

@@ -10,6 +10,7 @@
 #include "host/engine/unsupported.h"
 #include "operations/hooks/canary.h"
 #include "operations/hooks/crash.h"
+#include "operations/hooks/idle.h"
 #include "operations/hooks/record.h"
 #include "operations/hooks/waker.h"
 
@@ -167,6 +168,17 @@ bool source_hooks_try_ready(const struct hooks_options *options, pid_t pid, cons
     return !action || hook_sequence_ask(&sequence, action, NULL, &failure) == 0;
 }
 
+/* A program that has answered a real request has loaded. */
+static int await_idle_source(struct source_hooks *hooks, struct error *error)
+{
+    if (!hooks->options->awaits_idle ||
+        json_array_size(json_object_get(hooks->recipe, "warmUp")) > 0 ||
+        json_array_size(json_object_get(hooks->recipe, "canary")) > 0)
+        return 0;
+    phases_next(hooks->phases, "idle");
+    return idle_await(hooks->pid, IDLE_WAIT_SECONDS, hooks->phases->reporter, error);
+}
+
 int source_hooks_warm_up(struct source_hooks *hooks, struct error *error)
 {
     const struct hooks_options *options = hooks->options;
@@ -174,7 +186,9 @@ int source_hooks_warm_up(struct source_hooks *hooks, struct error *error)
 
     if (r < 0)
         return crash_explain(&hooks->processes, error_wrap(error, r, "The warm-up failed"), error);
-    r = fault_point("hooks-warm", error);
+    r = await_idle_source(hooks, error);
+    if (r == 0)
+        r = fault_point("hooks-warm", error);
     return r == 0 && options->admit ? options->admit(options->context, hooks->recipe, error) : r;
 }
 

@@ -200,6 +200,8 @@ struct capture_request operation_capture_request(struct operation *operation, js
                   .arguments = operation->arguments,
                   .environment = kube_get(operation->container.spec, "process", "env"),
                   .is_fresh = operation->order->waits_for_ready,
+                  .awaits_idle =
+                      operation->order->starts_source && !operation->engine.choice.profile,
                   .is_gated = operation->gate_lock >= 0,
                   .on_stage = operation->order->waits_for_ready ? on_source_stage : NULL,
                   .context = operation,

@@ -166,8 +166,9 @@ static void append_note_codes(struct buffer *line, const struct auto_outcome *ou
 
         if (!entry || text_equal(entry->hint, ""))
             continue;
-        /* These are of no use without the names in them. */
+        /* These are of no use without their text. */
         if (text_equal(code, "store-variables") ||
+            (text_equal(code, "source-not-ready") && outcome->version > 0) ||
             (text_equal(code, "randomness-shared") && !outcome->not_restored.code)) {
             (void)buffer_printf(line, ". ");
             append_flat(line, note);

@@ -237,6 +237,9 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
     if (r < 0)
         return r;
     request.hooks.is_gated = true;
+    /* The author of a profile knows when the program has loaded. */
+    request.hooks.awaits_idle = option_text(work->request->invocation, "ready") &&
+                                !option_text(work->request->invocation, "profile");
     request.hooks.on_stage = report_source_stage;
     request.hooks.on_ready_attempt = report_ready_attempt;
     request.hooks.admit = admit_source;

@@ -1,18 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/snapshotctl/auto/stall.h"
 
-#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "base/basic/clock.h"
 #include "base/basic/error-json.h"
-#include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/json-member.h"
 #include "base/proc/ending.h"
-#include "base/proc/parse.h"
 #include "base/proc/sockets.h"
 #include "programs/snapshotctl/auto/outcome.h"
 
@@ -26,20 +22,12 @@ enum {
     /* By default, the kernel chooses no lower port (ip(7)). So higher ones are mostly internal. */
     KERNEL_PORT_LEAST = 32768,
     STATUS_LOADING = 503,
-    IO_FILE_MAXIMUM = 4096,
 };
 
-static uint64_t absolute_difference(uint64_t a, uint64_t b)
+bool stall_advance(struct stall *stall, struct tree_usage usage, bool looks_wrong)
 {
-    return a > b ? a - b : b - a;
-}
-
-bool stall_advance(struct stall *stall, struct stall_usage usage, bool looks_wrong)
-{
-    /* The sums fall if a process ends whose parent does not wait for it. */
-    const bool is_busy =
-        absolute_difference(usage.processor_msec, stall->usage.processor_msec) >= BUSY_MSEC ||
-        absolute_difference(usage.bytes, stall->usage.bytes) >= BUSY_BYTES;
+    const struct tree_usage used = tree_usage_difference(usage, stall->usage);
+    const bool is_busy = used.processor_msec >= BUSY_MSEC || used.bytes >= BUSY_BYTES;
 
     stall->usage = usage;
     stall->seconds += STALL_STEP_SECONDS;
@@ -61,46 +49,14 @@ bool stall_has_run_out(const struct error *failure, int status, double seconds)
             (error_is(failure, "hook-timeout") && status == STATUS_LOADING));
 }
 
-/* A download, or a read from a slow disk, needs little of the processor. */
-static uint64_t read_moved_bytes(pid_t pid)
-{
-    static const char *const keys[] = {"rchar", "wchar", "read_bytes"};
-    CLEANUP(free_ptr) char *path = text_format("/proc/%d/io", (int)pid), *text = NULL;
-    uint64_t bytes = 0;
-
-    if (file_read(AT_FDCWD, path, IO_FILE_MAXIMUM, &text, NULL) < 0)
-        return 0;
-    for (char *rest = text, *line; (line = parse_line(&rest));) {
-        for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
-            const char *value = parse_value(line, keys[i]);
-
-            bytes += value ? parse_leading_number(value) : 0;
-        }
-    }
-    return bytes;
-}
-
-static struct stall_usage read_usage(pid_t root)
-{
-    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
-    struct stall_usage usage = {0};
-
-    (void)process_tree_read(root, &tree, NULL);
-    for (size_t i = 0; i < tree.count; i++) {
-        usage.processor_msec += tree.processes[i].ticks * 1000 / (uint64_t)sysconf(_SC_CLK_TCK);
-        usage.bytes += read_moved_bytes(tree.processes[i].pid);
-    }
-    return usage;
-}
-
 bool stall_finds_busy(pid_t root)
 {
-    struct stall stall = {.usage = read_usage(root)};
+    struct stall stall = {.usage = tree_usage_read(root)};
 
     while (!interrupt_recorded() && !process_is_ending(root) && stall.idle_seconds < IDLE_SECONDS) {
         for (unsigned i = 0; i < STALL_STEP_SECONDS * 10 && !interrupt_recorded(); i++)
             clock_sleep_msec(100);
-        (void)stall_advance(&stall, read_usage(root), false);
+        (void)stall_advance(&stall, tree_usage_read(root), false);
         if (stall.idle_seconds == 0)
             return !process_is_ending(root);
     }
@@ -171,7 +127,7 @@ char *stall_watch(struct attempt *attempt, const struct auto_work *work, uint16_
         const uint16_t expected = attempt->gate->packets >= 0 ? attempt->gate->port : port;
         const bool looks_wrong = explain_wait(attempt, work, expected, &reason);
 
-        if (!stall_advance(&stall, read_usage(work->root), looks_wrong) || !reason.code)
+        if (!stall_advance(&stall, tree_usage_read(work->root), looks_wrong) || !reason.code)
             continue;
         if (find_listening_port(work->root, expected) != expected || expected == 0)
             stall_excuse_busy_start(&stall, &reason);

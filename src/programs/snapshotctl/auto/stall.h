@@ -6,16 +6,12 @@
  */
 #pragma once
 
+#include "base/proc/usage.h"
 #include "programs/snapshotctl/auto/work.h"
-
-/* What the processes of a workload have used so far. */
-struct stall_usage {
-    uint64_t processor_msec, bytes;
-};
 
 /* May be zeroed. */
 struct stall {
-    struct stall_usage usage;
+    struct tree_usage usage;
     unsigned seconds, idle_seconds; /* since the start; since the workload was last busy */
 };
 
@@ -23,7 +19,7 @@ enum { STALL_STEP_SECONDS = 5 };
 
 /* Adds one step, and returns whether the user should learn of the wait. `looks_wrong`: the workload
  * listens on another port, or gives an answer that does not mean "still loading". */
-bool stall_advance(struct stall *stall, struct stall_usage usage, bool looks_wrong);
+bool stall_advance(struct stall *stall, struct tree_usage usage, bool looks_wrong);
 
 /* After stall_advance(): replaces `reason` if it would blame the port for a start that is busy. */
 void stall_excuse_busy_start(const struct stall *stall, struct error *reason);

@@ -1,4 +1,4 @@
-foreach name : ['answers', 'recover']
+foreach name : ['answers', 'idle', 'recover']
   test('hooks-' + name,
     executable('test-hooks-' + name, 'test-' + name + '.c', dependencies: [hooks, cmocka]),
     suite: 'unit')

@@ -110,6 +110,19 @@ static void a_restore_names_its_age_and_the_services_of_its_start(void **state)
         "Not asked: a:1");
 }
 
+static void a_save_of_a_busy_program_has_the_whole_note(void **state)
+{
+    CLEANUP(auto_outcome_done)
+    struct auto_outcome outcome = {
+        .id = "auto-a", .version = 1, .notes = json_pack("[s]", "Busy [source-not-ready]")};
+    CLEANUP(free_ptr) char *line = NULL;
+
+    (void)state;
+    (void)error_set(&outcome.not_restored, "snapshot-missing", 0, "None");
+    line = auto_outcome_format(&outcome, "/state", false);
+    assert_true(text_ends_with(line, "None [snapshot-missing]. Busy [source-not-ready]"));
+}
+
 static void hints_are_short_and_name_only_options_of_run(void **state)
 {
     size_t count;
@@ -138,6 +151,7 @@ int main(void)
         cmocka_unit_test(a_pause_names_its_cause),
         cmocka_unit_test(only_notes_that_ask_for_something_are_named),
         cmocka_unit_test(a_restore_names_its_age_and_the_services_of_its_start),
+        cmocka_unit_test(a_save_of_a_busy_program_has_the_whole_note),
         cmocka_unit_test(hints_are_short_and_name_only_options_of_run),
     };
 

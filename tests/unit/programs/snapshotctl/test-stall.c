@@ -5,10 +5,10 @@
 
 /* Returns after how many seconds the user learns of a workload that uses `step` in each step, for
  * its first `seconds`. */
-static unsigned seconds_until_line(struct stall_usage step, unsigned seconds, bool looks_wrong)
+static unsigned seconds_until_line(struct tree_usage step, unsigned seconds, bool looks_wrong)
 {
     struct stall stall = {0};
-    struct stall_usage usage = {0};
+    struct tree_usage usage = {0};
 
     do {
         usage.processor_msec += stall.seconds < seconds ? step.processor_msec : 0;
@@ -19,7 +19,7 @@ static unsigned seconds_until_line(struct stall_usage step, unsigned seconds, bo
 
 static void an_idle_program_is_reported_sooner_if_it_looks_wrong(void **state)
 {
-    const struct stall_usage answers = {.processor_msec = 30, .bytes = 4000};
+    const struct tree_usage answers = {.processor_msec = 30, .bytes = 4000};
 
     (void)state;
     assert_int_equal(seconds_until_line(answers, 3600, true), 10);
@@ -28,7 +28,7 @@ static void an_idle_program_is_reported_sooner_if_it_looks_wrong(void **state)
 
 static void a_program_may_load_for_a_quarter_of_an_hour(void **state)
 {
-    const struct stall_usage computes = {.processor_msec = 1000}, downloads = {.bytes = 1 << 20};
+    const struct tree_usage computes = {.processor_msec = 1000}, downloads = {.bytes = 1 << 20};
 
     (void)state;
     assert_int_equal(seconds_until_line(computes, 600, true), 610);
