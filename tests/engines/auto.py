@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`snapshotctl run --auto`: when it saves, restores and removes (docs/reference/flag.md)."""
 import json
+import os
 import pathlib
 import re
 import shlex
@@ -64,6 +65,15 @@ SETTINGS = {"umask 077": "umask, nice value or limits", "ulimit -Sn 999": "umask
 def test_a_copy_would_lack_a_new_setting(machine, setting):
     expect_saved(machine, vllm())
     expect_saved(machine, vllm(), before=["sh", "-c", f'{setting}; exec "$@"', "sh"], why=SETTINGS[setting])
+
+
+@pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two processors")
+def test_another_number_of_processors_has_a_snapshot_of_its_own(machine):
+    first, second = (["taskset", "-c", number] for number in sorted(os.sched_getaffinity(0))[:2])
+    expect_saved(machine, vllm())
+    expect_saved(machine, vllm(), before=first, why="differs in the number of processors [")
+    expect_restored(machine, vllm(), before=second)
+    expect_restored(machine, vllm())
 
 
 def test_with_too_little_memory_the_program_serves_and_is_not_saved(machine):

@@ -187,6 +187,8 @@ def test_snapshot_in_parts(product, archive, serve):
 
 def unpack_flag(archive):
     """Returns the id of its snapshot. The histories are used today, or they would expire."""
+    if len(os.sched_getaffinity(0)) < 2:
+        raise Skip("the snapshot is for two processors")
     for history in unpack(archive).glob("root/.auto/*"):
         history.touch()
     return next(ROOT.glob("auto-*/versions/1")).parents[1].name
@@ -231,6 +233,16 @@ def test_flag_compares_the_record_of_a_start(product, archive, own_network):
     (DIRECTORY / "plugins/second").touch()
     with start_with_flag(product.program) as line:
         contains(line, f"{DIRECTORY}/plugins/second is new [file-changed]", f"and saved {name}@2 ")
+
+
+@archives("flag", only="5a6e6ebc")
+def test_flag_takes_a_former_snapshot_only_for_its_number_of_processors(product, archive, own_network):
+    name = unpack_flag(archive)
+    shutil.rmtree(ROOT / ".auto")  # as on a new machine with a bucket
+    with start_with_flag(product.program, processors=1) as line:
+        contains(skip_without_criu(line), "[snapshot-missing]", "@1 ")
+    with start_with_flag(product.program) as line:
+        contains(line, f"restored {name}@1 in ")
 
 
 @archives("flag", only=WITHOUT_COMPLETE_RECORD)

@@ -96,6 +96,15 @@ static double effective_processors(const json_t *resources)
     return quota && share < count ? share : count;
 }
 
+unsigned resources_count_processors(const json_t *resources)
+{
+    const double count = effective_processors(resources);
+
+    if (count <= 0 || count > CPU_SETSIZE)
+        return 0;
+    return (unsigned)count + (count > (unsigned)count);
+}
+
 static char *format_limit(const char *name, const json_t *value)
 {
     static const char *const in_bytes[] = {"memory.", "hugetlb.", "dmem."};

@@ -19,6 +19,10 @@ json_t *resources_describe(const struct process *processes, size_t count, bool c
 /* Whether a value, which may be NULL, can be compared. */
 bool resources_are_valid(const json_t *resources);
 
+/* Returns how many processors they stand for: the less of their number and of the quota, rounded
+ * up. 0: not known. */
+unsigned resources_count_processors(const json_t *resources);
+
 /* Whether a limit is lower than another one by enough to be reported. Large limits are often
  * derived from the memory of the machine, which differs a little among machines of one kind. */
 bool resources_is_lower(uint64_t limit, uint64_t other);

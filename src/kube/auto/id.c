@@ -87,6 +87,12 @@ struct node_class node_class_of(const struct node_facts *facts)
     return class;
 }
 
+/* The flag adds its number of GPUs to the lower bits. */
+uint32_t class_digest_with_processors(uint32_t digest, unsigned processors)
+{
+    return digest + (processors << 16);
+}
+
 /* Takes the reference. What is empty counts as missing: servers differ in what they fill in. */
 static void add_part(json_t *parts, const char *name, json_t *value)
 {

@@ -35,6 +35,9 @@ struct node_class {
 
 struct node_class node_class_of(const struct node_facts *facts);
 
+/* Returns the digest of a class for only one number of processors. */
+uint32_t class_digest_with_processors(uint32_t digest, unsigned processors);
+
 struct auto_template {
     uint64_t digest;
     bool may_use_gpus;

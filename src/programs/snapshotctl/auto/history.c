@@ -90,6 +90,7 @@ static struct history history_of_json(const json_t *json)
         .copy_seconds = (unsigned)history_number(json, "copy_seconds", INT32_MAX),
         .detached = run_of_json(json_object_get(json, "detached")),
         .cold_seconds = (unsigned)history_number(json, "cold_seconds", INT32_MAX),
+        .processors = (unsigned)history_number(json, "processors", INT32_MAX),
         .reason =
             auto_problem_of(json_member_text(json, "code"), json_member_text(json, "message")),
         .why_cold = auto_problem_of(json_member_text(json, "cold_code"),
@@ -111,7 +112,7 @@ void history_write(const char *state, const struct auto_identity *identity,
     CLEANUP(close_fd) int directory = open_histories(state);
     CLEANUP(free_ptr) char *name = text_format("%s.json", identity->id);
     json_auto_t *json = json_build(
-        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si si so* sO}", "version",
+        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si si si so* sO}", "version",
         (json_int_t)history->version, "saved", (json_int_t)history->saved, "restored",
         (int)history->restored, "outdated", (int)history->outdated, "faults", (int)history->faults,
         "failures", (int)history->failures, "retry", (json_int_t)history->retry, "cold_seconds",
@@ -119,8 +120,9 @@ void history_write(const char *state, const struct auto_identity *identity,
         history->reason.message, "cold_code", history->why_cold.code, "cold_message",
         history->why_cold.message, "ends", (int)history->ends, "finishes", (int)history->finishes,
         "work_seconds", (int)history->work_seconds, "copy_finished", (int)history->copy_finished,
-        "copy_seconds", (int)history->copy_seconds, "unused", (int)history->unused, "detached",
-        run_to_json(&history->detached), "parts", identity->parts);
+        "copy_seconds", (int)history->copy_seconds, "unused", (int)history->unused, "processors",
+        (int)identity->processors, "detached", run_to_json(&history->detached), "parts",
+        identity->parts);
     CLEANUP(free_ptr) char *text = json_dumps(json, JSON_INDENT(2));
 
     if (directory >= 0 && text)

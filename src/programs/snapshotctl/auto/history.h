@@ -46,6 +46,7 @@ struct history {
     unsigned copy_seconds;       /* how long that one has run */
     struct history_run detached; /* whose end the next start looks for */
     unsigned cold_seconds;
+    unsigned processors;          /* of the identity that has written it; 0: not known */
     struct auto_problem reason;   /* of the last fault or failure */
     struct auto_problem why_cold; /* of the last cold start; only for `doctor --report` */
 };

@@ -19,6 +19,7 @@
 #include "data/copy/sha256.h"
 #include "host/gpu/driver/devices.h"
 #include "host/gpu/driver/driver.h"
+#include "host/state/resources.h"
 #include "kube/auto/node-class.h"
 #include "programs/snapshotctl/auto/history.h"
 #include "programs/snapshotctl/auto/variables.h"
@@ -26,6 +27,7 @@
 
 #define PART_PROGRAM "the program"
 #define PART_ARGUMENTS "the arguments"
+#define PART_PROCESSORS "the number of processors"
 
 #define DIGITS_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define DIGITS_8 DIGITS_4 DIGITS_4
@@ -207,34 +209,58 @@ static char *format_command_id(const struct auto_request *request, const json_t 
     return text_format("auto-%.24s-%.16s-%08" PRIx32, stem, digest_value(parts).text, class);
 }
 
-/* A pod gets the GPUs that it asks for, but a command sees all of the machine, so their number
- * counts. It did not in release 0.5.0, and a machine that has a use for such an id keeps it. */
-static uint32_t read_machine_class(const struct auto_request *request, const json_t *parts)
+/* The number of GPUs did not count in release 0.5.0, and a machine that had a use for such an id
+ * has kept it. */
+static char *format_former_id(const struct auto_request *request, const json_t *parts,
+                              uint32_t class, uint32_t gpu_count)
 {
-    CLEANUP(free_ptr) struct cuda_gpu *gpus = allocate(CUDA_GPUS_MAX * sizeof *gpus);
-    CLEANUP(free_ptr) char *driver = cuda_kernel_module_version();
-    const uint32_t class = node_class_read("", driver).with_gpus.digest;
-    CLEANUP(free_ptr) char *former_id = format_command_id(request, parts, class);
-    const struct history former = history_read(request->invocation->root, former_id);
+    CLEANUP(free_ptr) char *id = format_command_id(request, parts, class);
+    const struct history history = history_read(request->invocation->root, id);
 
-    if ((former.saved || former.restored) && !text_equal(former.why_cold.code, "cuda-gpu-missing"))
-        return class;
-    return class + (uint32_t)cuda_devices_from_proc("", gpus);
+    if ((history.saved || history.restored) &&
+        !text_equal(history.why_cold.code, "cuda-gpu-missing"))
+        return STEAL_PTR(id);
+    return format_command_id(request, parts, class + gpu_count);
+}
+
+/* Programs choose the number of their threads and workers by it. */
+static unsigned count_own_processors(void)
+{
+    json_auto_t *resources = resources_describe(&(struct process){.pid = getpid()}, 1, false);
+
+    return resources_count_processors(resources);
 }
 
 struct auto_identity auto_identity_read(const struct auto_request *request)
 {
-    struct auto_identity identity = {.parts = describe_template(request)};
-    const uint32_t class = read_machine_class(request, identity.parts);
+    struct auto_identity identity = {.parts = describe_template(request),
+                                     .processors = count_own_processors()};
+    CLEANUP(free_ptr) struct cuda_gpu *gpus = allocate(CUDA_GPUS_MAX * sizeof *gpus);
+    CLEANUP(free_ptr) char *driver = cuda_kernel_module_version();
+    const uint32_t class = node_class_read("", driver).with_gpus.digest;
+    /* A pod gets the GPUs that it asks for, but a command sees all of the machine. */
+    const uint32_t gpu_count = (uint32_t)cuda_devices_from_proc("", gpus);
 
-    identity.id = format_command_id(request, identity.parts, class);
-    add_digest(identity.parts, "the GPU, its driver or the processor", json_integer(class));
+    identity.id =
+        format_command_id(request, identity.parts,
+                          class_digest_with_processors(class + gpu_count, identity.processors));
+    identity.former_id = format_former_id(request, identity.parts, class, gpu_count);
+    add_digest(identity.parts, "the GPU, its driver or the processor",
+               json_integer(class + gpu_count));
+    add_digest(identity.parts, PART_PROCESSORS, json_integer(identity.processors));
     return identity;
+}
+
+void auto_identity_take_former(struct auto_identity *identity)
+{
+    free(identity->id);
+    identity->id = STEAL_PTR(identity->former_id);
 }
 
 void auto_identity_done(struct auto_identity *identity)
 {
     free(identity->id);
+    free(identity->former_id);
     json_decref(identity->parts);
 }
 
@@ -264,6 +290,9 @@ json_t *parts_compare(json_t *a, json_t *b)
     json_t *names = json_array();
 
     (void)json_object_update(all, b);
+    /* Release 0.6.0 has not recorded it. */
+    if (!json_object_get(b, PART_PROCESSORS))
+        (void)json_object_del(all, PART_PROCESSORS);
     for (void *at = json_object_iter(all); at; at = json_object_iter_next(all, at)) {
         if (!parts_share(a, b, json_object_iter_key(at)))
             (void)json_array_append_new(names, json_string(json_object_iter_key(at)));

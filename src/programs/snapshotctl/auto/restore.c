@@ -8,8 +8,10 @@
 #include "base/basic/clock.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
+#include "data/snapshot/snapshot.h"
 #include "host/criu/find.h"
 #include "host/memory/reseed.h"
+#include "host/state/resources.h"
 #include "kube/auto/origin.h"
 #include "operations/restore/restore.h"
 #include "programs/snapshotctl/auto/retention.h"
@@ -129,6 +131,17 @@ static int restore_version(struct attempt_child *child, struct store *store, uin
     return 0;
 }
 
+/* Snapshots of release 0.6.0 show the number of processors only in their manifest. */
+static bool former_snapshot_fits(const struct auto_identity *identity, struct store *store)
+{
+    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+
+    return identity->former_id &&
+           snapshot_open(store, identity->former_id, SNAPSHOT_DESCRIBE, &snapshot, NULL) == 0 &&
+           resources_count_processors(json_object_get(snapshot_manifest(snapshot), "resources")) ==
+               identity->processors;
+}
+
 static int restore_newest(struct attempt_child *child, struct store *store, struct error *error)
 {
     const struct auto_work *work = child->context;
@@ -142,6 +155,8 @@ static int restore_newest(struct attempt_child *child, struct store *store, stru
         r = check_machine_can_save(store, error);
     if (r < 0)
         return r;
+    if (version == 0 && former_snapshot_fits(work->identity, store))
+        attempt_send_values(child, json_build("{sb}", "former", 1));
     if (version == 0)
         return error_set(error, "snapshot-missing", ENOENT, "It had no snapshot yet");
     attempt_send_values(child, json_build("{sI}", "version", (json_int_t)version));

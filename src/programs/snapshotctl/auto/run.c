@@ -121,6 +121,30 @@ static bool is_worth_saving(struct auto_start *start, uint64_t version)
     return saves;
 }
 
+static void load_own_history(struct auto_start *start)
+{
+    struct auto_identity *identity = &start->identity;
+    const struct history former =
+        identity->former_id ? history_read(start->state, identity->former_id) : (struct history){0};
+
+    if (former.processors > 0 && former.processors == identity->processors)
+        auto_identity_take_former(identity);
+    start->outcome.id = start->work.id = identity->id;
+    start->history = history_read(start->state, identity->id);
+    /* An upgrade does not end the pause after saves that have failed. */
+    if (!start->history.known && former.version == 0)
+        start->history = former;
+    watch_note_end(start->state, &start->history.detached, false, &start->history);
+    start->history.detached = (struct history_run){0};
+}
+
+static void attempt_restore(struct auto_start *start, struct attempt *attempt)
+{
+    load_own_history(start);
+    start_attempt(start, attempt, CHILD_DIES_WITH_PARENT, auto_restore);
+    attempt_await_result(attempt);
+}
+
 /* Returns whether the program runs. Otherwise `*ret_saves` says whether its cold start is saved. */
 static bool try_restore(struct auto_start *start, bool *ret_saves)
 {
@@ -128,8 +152,14 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
     struct auto_outcome *outcome = &start->outcome;
     const char *name;
 
-    start_attempt(start, &attempt, CHILD_DIES_WITH_PARENT, auto_restore);
-    attempt_await_result(&attempt);
+    attempt_restore(start, &attempt);
+    if (json_is_true(json_object_get(attempt.values, "former")) && !start->foreground.ending) {
+        attempt_await_exit(&attempt);
+        attempt_done(&attempt);
+        attempt = ATTEMPT_INIT;
+        auto_identity_take_former(&start->identity);
+        attempt_restore(start, &attempt);
+    }
     name = json_member_text(attempt.values, "name");
     if (!*name) {
         attempt_await_exit(&attempt);
@@ -347,10 +377,6 @@ static int restore_or_start(struct auto_start *start, struct error *error)
     give_pipes_to_user(start->work.owner, start->request->workload->user);
     if (!start->outcome.not_restored.code) {
         start->identity = auto_identity_read(start->request);
-        start->outcome.id = start->work.id = start->identity.id;
-        start->history = history_read(start->state, start->identity.id);
-        watch_note_end(start->state, &start->history.detached, false, &start->history);
-        start->history.detached = (struct history_run){0};
         if (try_restore(start, &saves))
             return 0;
     }
@@ -460,14 +486,15 @@ int auto_run(const struct auto_request *request, const struct error *obstacle, s
                                              "directory-missing", "workload-exists", NULL};
     const bool attached = !option_flag(request->invocation, "detach");
     CLEANUP(auto_start_done)
-    struct auto_start start = {.request = request,
-                               .state = request->invocation->root,
-                               .begun_usec = clock_now_usec(),
-                               .port = find_client_port(request),
-                               .gate = PORT_GATE_INIT,
-                               .tracing = -1,
-                               .outcome.notes = json_array(),
-                               .work = {.request = request, .history = &start.history}};
+    struct auto_start start = {
+        .request = request,
+        .state = request->invocation->root,
+        .begun_usec = clock_now_usec(),
+        .port = find_client_port(request),
+        .gate = PORT_GATE_INIT,
+        .tracing = -1,
+        .outcome.notes = json_array(),
+        .work = {.request = request, .identity = &start.identity, .history = &start.history}};
     struct error failure = ERROR_INIT;
     int r;
 

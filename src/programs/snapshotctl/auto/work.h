@@ -11,6 +11,7 @@
 struct auto_work {
     const struct auto_request *request;
     const char *id;
+    const struct auto_identity *identity;
     const struct history *history;
     const struct supervisor_owner *owner; /* or NULL */
     /* For a save: */
@@ -23,7 +24,8 @@ struct auto_work {
 
 /* Restores the newest version. Values: "version" as soon as that is known; after a success the
  * "name" and the "supervisor" of the workload, and maybe "age" and "services" (kube/auto/origin.h).
- */
+ If
+ * there is no version, "former" says that the former id has one for this number of processors. */
 void auto_restore(struct attempt_child *child);
 
 /* Saves a workload when it is ready, and lets it continue. Values after a success: "version",

@@ -182,9 +182,25 @@ static void test_invalid_resources(void **state)
     }
 }
 
+static void test_a_quota_counts_as_whole_processors(void **state)
+{
+    static const int rows[][3] = {
+        {8, 500000, 1}, {8, 2000000, 2}, {8, 2500000, 3}, {2, 9000000, 2}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        json_auto_t *resources =
+            json_pack("{si s{si}}", "processors", rows[i][0], "limits", "cpu.max", rows[i][1]);
+
+        assert_int_equal(resources_count_processors(resources), rows[i][2]);
+    }
+    assert_int_equal(resources_count_processors(NULL), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_quota_counts_as_whole_processors),
         cmocka_unit_test(test_both_versions_give_the_same_limits),
         cmocka_unit_test(test_the_top_of_a_namespace_hides_its_parents),
         cmocka_unit_test(test_differences_are_named),
