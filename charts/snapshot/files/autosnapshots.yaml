@@ -125,6 +125,10 @@ spec:
                   description: The code of what keeps pods from being restored, for `snapshotctl explain`.
                 message:
                   type: string
+                processors:
+                  type: integer
+                  format: int64
+                  description: The processors of its containers. Pods with another number get an AutoSnapshot of their own.
                 failures:
                   type: integer
                   format: int64

@@ -11,6 +11,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
+#include "base/basic/quantity.h"
 #include "base/basic/text.h"
 #include "base/proc/processor.h"
 #include "base/protocol/vocabulary.h"
@@ -214,6 +215,24 @@ static json_t *describe_devices(const json_t *pod, const json_t *container)
     return devices;
 }
 
+/* `owner`: a container, or the spec of a pod. The API server writes "2" or "1500m". 0: none. */
+static unsigned read_processor_limit(const json_t *owner)
+{
+    const char *text = kube_text(owner, "resources", "limits", "cpu"), *unit;
+    double count;
+
+    if (!text || decimal_parse(text, &count, &unit) < 0 || (*unit && !text_equal(unit, "m")))
+        return 0;
+    count /= *unit ? 1000 : 1;
+    return count > UINT16_MAX ? 0 : (unsigned)count + (count > (unsigned)count);
+}
+
+/* 0 stands for no limit. */
+static unsigned lower_processor_limit(unsigned a, unsigned b)
+{
+    return a == 0 || (b > 0 && b < a) ? b : a;
+}
+
 /* A container can also get GPUs without asking the scheduler. */
 static bool may_get_gpus(const json_t *pod, const json_t *container, const json_t *devices)
 {
@@ -267,18 +286,36 @@ struct auto_template auto_template_of(const json_t *shaped, const char *name)
     add_part(parts, "devices", json_incref(devices));
     add_part(parts, "pod", describe_pod(pod));
     add_volumes(parts, pod, container);
-    return (struct auto_template){digest_json(parts), may_get_gpus(pod, container, devices)};
+    return (struct auto_template){
+        digest_json(parts), may_get_gpus(pod, container, devices),
+        lower_processor_limit(read_processor_limit(container),
+                              read_processor_limit(json_object_get(pod, "spec")))};
+}
+
+static struct auto_report identify_template(const struct auto_template *template,
+                                            const struct node_class *node_class, bool by_processors)
+{
+    const struct class_name *name =
+        template->may_use_gpus ? &node_class->with_gpus : &node_class->without_gpus;
+    struct auto_report report = {
+        .processors = lower_processor_limit(template->processors, node_class->processors)};
+    CLEANUP(free_ptr) char *text = text_format("%.52s, %u CPUs", name->text, report.processors);
+
+    (void)snprintf(
+        report.id, sizeof report.id, "auto-%012" PRIx64 "-%08" PRIx32, template->digest >> 16,
+        class_digest_with_processors(name->digest, by_processors ? report.processors : 0));
+    auto_copy_text(report.node_class, sizeof report.node_class, by_processors ? text : name->text);
+    return report;
 }
 
 struct auto_report auto_identify(const struct auto_template *template,
                                  const struct node_class *node_class)
 {
-    const struct class_name *name =
-        template->may_use_gpus ? &node_class->with_gpus : &node_class->without_gpus;
-    struct auto_report report = {0};
+    return identify_template(template, node_class, false);
+}
 
-    (void)snprintf(report.id, sizeof report.id, "auto-%012" PRIx64 "-%08" PRIx32,
-                   template->digest >> 16, name->digest);
-    memcpy(report.node_class, name->text, sizeof report.node_class);
-    return report;
+struct auto_report auto_identify_by_processors(const struct auto_template *template,
+                                               const struct node_class *node_class)
+{
+    return identify_template(template, node_class, true);
 }

@@ -31,6 +31,7 @@ struct class_name {
 /* For a container without GPUs, only the processor counts. */
 struct node_class {
     struct class_name without_gpus, with_gpus;
+    unsigned processors; /* of the node, and in neither digest; 0: not known */
 };
 
 struct node_class node_class_of(const struct node_facts *facts);
@@ -41,11 +42,17 @@ uint32_t class_digest_with_processors(uint32_t digest, unsigned processors);
 struct auto_template {
     uint64_t digest;
     bool may_use_gpus;
+    unsigned processors; /* its CPU limit, rounded up, which is not in the digest; 0: none */
 };
 
 /* `pod`: from the API server. `container`: a name. */
 struct auto_template auto_template_of(const json_t *pod, const char *container);
 
-/* Returns a report that has only `id` and `node_class`. */
+/* Returns a report that has only `id`, `node_class` and `processors`. */
 struct auto_report auto_identify(const struct auto_template *template,
                                  const struct node_class *node_class);
+
+/* The same with the second id of the container, which only those with as many processors share. It
+ * gets that after the answer AUTO_OTHER_ID. */
+struct auto_report auto_identify_by_processors(const struct auto_template *template,
+                                               const struct node_class *node_class);

@@ -16,7 +16,8 @@ enum { MESSAGE_MAXIMUM = 16384, TEMPLATE_DIGITS = 12, CLASS_DIGITS = 8 };
 static const char *const state_names[] = {"scheduled",    "waiting",  "restoring", "starting",
                                           "saving",       "restored", "saved",     "not-saved",
                                           "not-restored", "cold",     NULL};
-static const char *const action_names[] = {"restore", "save", "start-cold", "wait", NULL};
+static const char *const action_names[] = {"restore", "save",     "start-cold",
+                                           "wait",    "other-id", NULL};
 
 const char *auto_state_name(enum auto_state state)
 {
@@ -122,13 +123,16 @@ bool auto_report_parse(const char *text, const char *uid, struct auto_report *re
     struct auto_report report = {0};
     json_auto_t *json = load_message(text, uid, &report.serial);
     int state = text_position(json_member_text(json, "state"), state_names);
+    uint64_t processors;
 
     if (state < 0 || !auto_id_is_valid(json_member_text(json, "id")) ||
         !read_count(json, "version", &report.version) ||
+        !read_count(json, "processors", &processors) || processors > INT_MAX ||
         !read_count(json, "bytes", &report.bytes) ||
         !read_count(json, "outdated", &report.outdated) ||
         !read_count(json, "earlierVersion", &report.earlier.version))
         return false;
+    report.processors = (unsigned)processors;
     report.state = (enum auto_state)state;
     auto_copy_text(report.id, sizeof report.id, json_member_text(json, "id"));
     auto_copy_text(report.node_class, sizeof report.node_class,
@@ -165,15 +169,15 @@ bool auto_answer_parse(const char *text, const char *uid, struct auto_answer *re
 char *auto_report_format(const struct auto_report *report, const char *uid)
 {
     json_auto_t *json = json_build(
-        "{ss sI ss ss ss ss* so* so* ss* so* so* so* ss* so*}", "state", state_names[report->state],
-        "serial", (json_int_t)report->serial, "id", report->id, "nodeClass", report->node_class,
-        "uid", uid, "container", *report->container ? report->container : NULL, "version",
-        count_to_json(report->version), "bytes", count_to_json(report->bytes), "digest",
-        *report->digest ? report->digest : NULL, "problem", problem_to_json(&report->problem),
-        "outdated", count_to_json(report->outdated), "whyOutdated",
-        problem_to_json(&report->why_outdated), "earlierContainer",
+        "{ss sI ss ss ss ss* so* so* ss* so* so* so* ss* so* so*}", "state",
+        state_names[report->state], "serial", (json_int_t)report->serial, "id", report->id,
+        "nodeClass", report->node_class, "uid", uid, "container",
+        *report->container ? report->container : NULL, "version", count_to_json(report->version),
+        "bytes", count_to_json(report->bytes), "digest", *report->digest ? report->digest : NULL,
+        "problem", problem_to_json(&report->problem), "outdated", count_to_json(report->outdated),
+        "whyOutdated", problem_to_json(&report->why_outdated), "earlierContainer",
         report->earlier.version ? report->earlier.container : NULL, "earlierVersion",
-        count_to_json(report->earlier.version));
+        count_to_json(report->earlier.version), "processors", count_to_json(report->processors));
 
     return json_dumps(json, JSON_COMPACT);
 }

@@ -47,6 +47,7 @@ struct auto_copy {
 struct auto_report {
     char id[AUTO_NAME_MAXIMUM]; /* "auto-TEMPLATE-CLASS", two digests; also an object's name */
     char node_class[AUTO_NAME_MAXIMUM]; /* for people: "H200, driver 580.95.05, x86-64-v4" */
+    unsigned processors;                /* by the container's limit and its node; 0: not known */
     unsigned serial;                    /* from 1 */
     enum auto_state state;
     char container[AUTO_CONTAINER_DIGITS + 1]; /* the beginning of its id; "": not known yet */
@@ -63,10 +64,12 @@ struct auto_report {
 };
 
 enum auto_action {
-    AUTO_RESTORE, /* the only answer that may come before the container runs */
+    AUTO_RESTORE, /* only this and AUTO_OTHER_ID may come before the container runs */
     AUTO_SAVE,
     AUTO_START_COLD,
     AUTO_WAIT, /* another pod is being saved. The only answer that is replaced by another one */
+    /* The id is for another number of `processors`. The agent asks again with its second id. */
+    AUTO_OTHER_ID,
 };
 
 /* From the operator, in ANNOTATION_AUTO_ANSWER. */

@@ -90,7 +90,8 @@ static bool is_published(const struct node_pod *pod)
 
 static struct auto_report identify_pod(const struct step *step, const struct node_pod *pod)
 {
-    return auto_identify(&pod->pod->automatic->template, &step->node->settings->node_class);
+    return pod_auto_identify(pod->pod->automatic, &step->node->settings->node_class,
+                             pod->question->report.id);
 }
 
 /* A number that was used before would make an old answer or an old result count. */
@@ -110,6 +111,23 @@ static void ask_anew(const struct step *step, struct node_pod *pod)
     *report = identify_pod(step, pod);
     report->serial = last + 1;
     report->earlier = earlier;
+}
+
+/* The pod keeps its second id from then on. An earlier copy was of the first one. */
+static void follow_other_id(const struct step *step, struct node_pod *pod)
+{
+    const struct auto_answer *answer = current_answer(pod);
+    struct auto_report *report = &pod->question->report, second;
+
+    if (!answer || answer->action != AUTO_OTHER_ID)
+        return;
+    second = auto_identify_by_processors(&pod->pod->automatic->template,
+                                         &step->node->settings->node_class);
+    if (text_equal(report->id, second.id))
+        return;
+    ask_anew(step, pod);
+    second.serial = report->serial;
+    *report = second;
 }
 
 /* Continues where an earlier agent has stopped. Its last report may also arrive late. */
@@ -335,6 +353,7 @@ static void advance_question(struct step *step, struct node_pod *pod, const stru
 
         if (!text_equal(report->id, identity.id)) /* the pod was edited, or the driver changed */
             ask_anew(step, pod);
+        follow_other_id(step, pod);
         if (unfit->code)
             give_cold_start(step, pod, EFFECT_RECORD_INVALID,
                             auto_problem_of(unfit->code, unfit->message));

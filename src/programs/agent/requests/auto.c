@@ -74,6 +74,16 @@ struct pod_auto *pod_auto_read(const json_t *object)
     return automatic;
 }
 
+struct auto_report pod_auto_identify(const struct pod_auto *automatic,
+                                     const struct node_class *node_class, const char *id)
+{
+    const struct auto_report second = auto_identify_by_processors(&automatic->template, node_class);
+
+    return second.processors > 0 && text_equal(second.id, id)
+               ? second
+               : auto_identify(&automatic->template, node_class);
+}
+
 void pod_auto_free(struct pod_auto *automatic)
 {
     if (!automatic)

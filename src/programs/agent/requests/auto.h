@@ -22,5 +22,10 @@ struct pod_auto {
 /* NULL: the pod does not have the label, or has it with "false". */
 struct pod_auto *pod_auto_read(const json_t *object);
 
+/* Returns the identity of the pod on a node: its second one if that has `id`, otherwise the first.
+ */
+struct auto_report pod_auto_identify(const struct pod_auto *automatic,
+                                     const struct node_class *node_class, const char *id);
+
 /* NULL is accepted. */
 void pod_auto_free(struct pod_auto *automatic);

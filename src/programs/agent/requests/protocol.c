@@ -536,13 +536,14 @@ int protocol_check_auto(const struct pod *pod, const struct protocol_rules *rule
 }
 
 /* Users and the reconciler can write both annotations. So they can't choose the snapshot: the
- * answer counts only for a report with the id that follows from the pod and this node. */
+ * answer counts only for a report with an id that follows from the pod and this node. */
 static void read_answered_request(const struct pod *pod, const struct protocol_rules *rules,
                                   struct pod_requests *requests)
 {
     const struct pod_auto *automatic = pod->automatic;
     const struct auto_answer *answer = &automatic->answer;
-    const struct auto_report identity = auto_identify(&automatic->template, &rules->node_class);
+    const struct auto_report identity =
+        pod_auto_identify(automatic, &rules->node_class, automatic->report.id);
     struct pod_request request = {0};
 
     if (!rules->enabled[PROTOCOL_CONTROL] || !answer->serial ||

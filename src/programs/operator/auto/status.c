@@ -180,6 +180,7 @@ void auto_status_read(const json_t *object, struct auto_status *status)
         .cold_starts = status_count(json, "coldStarts"),
         .failures = (unsigned)status_count(json, "failures"),
         .unused = (unsigned)status_count(json, "unusedVersions"),
+        .processors = (unsigned)status_count(json, "processors"),
         .retry_usec = object_time(kube_text(json, "retryAt")),
         .ends = (unsigned)status_count(json, "earlyEnds"),
         .ended_usec = object_time(kube_text(json, "earlyEndAt")),
@@ -341,7 +342,7 @@ static json_t *format_status_conditions(const struct auto_status *status)
 json_t *auto_status_format(const struct auto_status *status)
 {
     return json_build(
-        "{ss so so so so sI sI sI sI so so so so so so so so so so so so so so so}", "state",
+        "{ss so so so so sI sI sI sI so so so so so so so so so so so so so so so so}", "state",
         auto_phase_names[auto_status_phase(status)], "workload", text_or_null(status->workload),
         "skipped", status->skipped ? json_true() : json_null(), "source",
         format_status_source(&status->source), "snapshot", format_status_version(&status->version),
@@ -355,6 +356,6 @@ json_t *auto_status_format(const struct auto_status *status)
         count_or_null(status->restore_seconds), "restoreMeasuredAt",
         time_or_null(status->measured_usec), "triedRevisions", format_tried_revisions(status),
         "earlyEnds", count_or_null(status->ends), "earlyEndAt", time_or_null(status->ended_usec),
-        "unusedVersions", count_or_null(status->unused), "conditions",
-        format_status_conditions(status));
+        "processors", count_or_null(status->processors), "unusedVersions",
+        count_or_null(status->unused), "conditions", format_status_conditions(status));
 }

@@ -64,6 +64,7 @@ struct auto_status {
     int64_t removing_usec;
     bool skipped; /* the templates of its replicas differ */
     char workload[AUTO_NAME_MAXIMUM + KUBE_NAME_SIZE];
+    unsigned processors; /* of the containers that it is for; 0: no pod has reported them */
     struct auto_source source;
     struct auto_version version;
     uint64_t last_version; /* the highest number that a version has had or may have got */

@@ -144,10 +144,37 @@ static void test_id_is_that_of_earlier_releases(void **state)
     assert_string_equal(report.node_class, "x86-64-v4");
 }
 
+static void test_processors_are_those_of_the_limit_or_the_node(void **state)
+{
+    static const struct {
+        const char *limit;
+        unsigned processors;
+    } rows[] = {{"'cpu':'2'", 2},
+                {"'cpu':'2500m'", 3},
+                {"'cpu':'64'", 16},
+                {"'cpu':'1k'", 16},
+                {"'memory':'1Gi'", 16}};
+    const struct node_class class = {.with_gpus = {7, "H200"}, .processors = 16};
+    const struct auto_template two = template_with("llm", "llm");
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct auto_template other = template_with("'cpu':'2'", rows[i].limit);
+
+        assert_int_equal(auto_identify(&other, &class).processors, rows[i].processors);
+        assert_string_equal(auto_identify(&other, &class).id, auto_identify(&two, &class).id);
+        assert_int_equal(text_equal(auto_identify_by_processors(&other, &class).id,
+                                    auto_identify_by_processors(&two, &class).id),
+                         i == 0);
+    }
+    assert_string_equal(auto_identify_by_processors(&two, &class).node_class, "H200, 2 CPUs");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_what_counts),
+        cmocka_unit_test(test_processors_are_those_of_the_limit_or_the_node),
         cmocka_unit_test(test_shaping_does_not_count),
         cmocka_unit_test(test_id_is_that_of_earlier_releases),
     };

@@ -30,8 +30,9 @@ static struct node_class class_with(const char *features, const char *model, uns
     char root[] = "/tmp/stasis-class-XXXXXX";
     CLEANUP(free_ptr) char *proc = text_format("%s/proc", mkdtemp(root));
     CLEANUP(free_ptr)
-    char *processor =
-        text_format("cpu MHz\t: %u\nflags\t: %s\nFeatures\t: %s\n", ++machine, features, features);
+    char *processor = text_format(
+        "processor\t: 0\ncpu MHz\t: %u\nflags\t: %s\nFeatures\t: %s\n\nprocessor\t: 1\n", ++machine,
+        features, features);
     struct node_class class;
 
     write_proc_file(proc, "cpuinfo", processor);
@@ -59,6 +60,7 @@ static void test_what_makes_a_class(void **state)
 
     (void)state;
     assert_true(text_starts_with(first.with_gpus.text, "H200, driver 580.95.05, "));
+    assert_int_equal(first.processors, 2);
     assert_int_equal(first.with_gpus.digest, alike.with_gpus.digest);
     assert_int_not_equal(first.with_gpus.digest, model.with_gpus.digest);
     assert_int_not_equal(first.with_gpus.digest, driver.with_gpus.digest);

@@ -92,6 +92,8 @@ static void set_answer(json_t *pod, const char *text)
     } else if (text_starts_with(rest, " cold")) {
         answer.action = AUTO_START_COLD;
         answer.reason = auto_problem_of(strrchr(rest, ' ') + 1, "made up");
+    } else if (text_equal(rest, " other")) {
+        answer.action = AUTO_OTHER_ID;
     } else if (text_equal(rest, " save")) {
         answer.action = AUTO_SAVE;
     }
@@ -135,6 +137,8 @@ static void take_report(struct world *world, const char *text)
     annotate(world->pod, ANNOTATION_AUTO_REPORT, text);
     log_effect(world, "report", NULL);
     (void)buffer_printf(&world->log, " %u %s", report.serial, auto_state_name(report.state));
+    if (text_ends_with(report.node_class, " CPUs"))
+        (void)buffer_printf(&world->log, " for %u", report.processors);
     if (report.version)
         (void)buffer_printf(&world->log, " @%d", (int)report.version);
     if (report.bytes)
@@ -287,6 +291,7 @@ static void expect_auto_rows(json_t *pod, unsigned prefetch_percent, const struc
     struct world world = {.settings = step_settings, .pod = pod};
 
     world.settings.prefetch_percent = prefetch_percent;
+    world.settings.node_class.processors = 8;
     restart_agent(&world);
     for (size_t i = 0; i < count; i++) {
         world.log = BUFFER_INIT(TEXT_MAXIMUM);
@@ -315,6 +320,19 @@ static void expect_auto_rows(json_t *pod, unsigned prefetch_percent, const struc
 #define ASKS {1, NOTHING, NULL, "report 1 scheduled"}, {2, RUNS, "c1", "sign c1; report 1 waiting"}
 #define STARTS_SOURCE ASKS, {3, ANSWER, "1 save", "source; report 1 starting"}
 #define RESTORES ASKS, {3, ANSWER, "1 restore 4", "restore 4; report 1 restoring"}
+
+static void test_second_id(void **state)
+{
+    (void)state;
+    EXPECT(ASKS, {3, ANSWER, "1 other", "sign c1; report 2 waiting for 8"},
+           {4, ANSWER, "2 restore 4", "restore 4; report 2 restoring for 8"});
+    EXPECT({1, NOTHING, NULL, "report 1 scheduled"},
+           {2, ANSWER, "1 other", "report 2 scheduled for 8"},
+           {3, ANSWER, "2 other", ""},
+           {4, RESTART, NULL, ""},
+           {5, RUNS, "c1", "sign c1; report 2 waiting for 8"},
+           {6, ANSWER, "2 save", "source; report 2 starting for 8"});
+}
 
 static void test_source(void **state)
 {
@@ -646,6 +664,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_source),
+        cmocka_unit_test(test_second_id),
         cmocka_unit_test(test_next_container_names_the_copy),
         cmocka_unit_test(test_source_fails),
         cmocka_unit_test(test_source_is_replaced),

@@ -477,6 +477,40 @@ static void test_edits_cause_only_short_pauses(void **state)
         save(bench, find_edited(bench, version), version + 1);
 }
 
+static struct auto_pod *add_pod_with(struct bench *bench, unsigned processors)
+{
+    struct auto_pod *pod = add_pod(bench, "a");
+
+    pod->report.processors = processors;
+    return pod;
+}
+
+static void test_another_number_of_processors_gets_another_id(void **state)
+{
+    struct bench *bench = *state;
+    struct auto_pod *first = add_pod_with(bench, 4), *other = add_pod_with(bench, 8);
+
+    /* It is not the source, although it is the only one that waits. */
+    first->report.state = AUTO_SCHEDULED;
+    assert_int_equal(ask(bench, other), AUTO_OTHER_ID);
+    first->report.state = AUTO_WAITING;
+    save(bench, first, 1);
+    assert_int_equal(ask(bench, add_pod_with(bench, 4)), AUTO_RESTORE);
+    assert_int_equal(ask(bench, add_pod_with(bench, 0)), AUTO_RESTORE);
+    other = add_pod_with(bench, 2);
+    other->report.state = AUTO_SCHEDULED;
+    assert_int_equal(ask(bench, other), AUTO_OTHER_ID);
+}
+
+static void test_a_version_of_an_earlier_release_is_for_the_next_pod(void **state)
+{
+    struct bench *bench = *state;
+
+    save(bench, add_pod_with(bench, 0), 1);
+    assert_int_equal(ask(bench, add_pod_with(bench, 4)), AUTO_RESTORE);
+    assert_int_equal(ask(bench, add_pod_with(bench, 8)), AUTO_OTHER_ID);
+}
+
 static void test_late_agents_are_no_failures(void **state)
 {
     struct bench *bench = *state;
@@ -677,6 +711,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_second_pod_ends_skipping, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_trouble_shows_until_its_cure, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_edits_cause_only_short_pauses, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_another_number_of_processors_gets_another_id, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_a_version_of_an_earlier_release_is_for_the_next_pod,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_late_agents_are_no_failures, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_early_ends_retire_versions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_each_revision_has_one_attempt, set_up, tear_down),
