@@ -232,6 +232,19 @@ def test_the_line_names_generators_that_repeat_their_numbers(machine):
     contains(line, "NumPy", "PyTorch", "Python's random (own seed)")
 
 
+@pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
+def test_the_line_names_the_ids_that_node_repeats(machine):
+    text = f"""const draw = () => [Math.random(), c.randomUUID(), c.randomInt(1e9)], c = require("crypto")
+        require("http").createServer((_, answer) => answer.end(String(draw()))).listen({PORT}, "127.0.0.1")"""
+    answers = set()
+    for way in ", and saved ", "repeats the random numbers of Node.js (Math.random, crypto.randomUUID":
+        start = Start(machine, [shutil.which("node"), "-e", text], "--ready", PORT)
+        contains(start.line(), way)
+        answers.add(request("/")[1])
+        start.stop()
+    equal(len(answers), 1, "different answers of the source and its copy")
+
+
 def test_the_port_of_a_copy_that_is_being_killed_stays_closed(machine):
     # When its first thread has ended, a process shows no descriptors, although its sockets still listen.
     (machine.folder / "profile.yaml").write_text(f"port: {PORT}\nready: [{{file: {{path: {machine.folder}/never}}}}]")

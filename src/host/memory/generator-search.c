@@ -25,6 +25,9 @@ enum {
     FLAG_PAGES_MAXIMUM = 16, /* in one mapping; the kernel merges those of several libraries */
 };
 
+/* Its OpenSSL gets a new seed, but it draws the bytes for many ids at once, and keeps them. */
+#define NODE_GENERATORS "Node.js (Math.random, crypto.randomUUID and randomInt)"
+
 /* Libraries whose generators are not recognized, by the names of their files. */
 static const struct {
     const char *pattern, *name;
@@ -40,6 +43,9 @@ static const struct {
     {"*/libmbedcrypto[.-]*", "Mbed TLS", false},
     {"*/libwolfssl[.-]*", "wolfSSL", false},
     {"*/libjvm.so", "Java", false},
+    {"*/node", NODE_GENERATORS, false},
+    {"*/nodejs", NODE_GENERATORS, false},
+    {"*/libnode.so*", NODE_GENERATORS, false},
     {"*/libpypy*.so", "PyPy", false},
     {"*python2.7", "Python 2", false},
     {"*/libpython2.*", "Python 2", false},
