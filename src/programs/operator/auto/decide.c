@@ -115,14 +115,6 @@ static bool can_be_restored(const struct auto_status *status, const struct auto_
     return auto_version_is_usable(&status->version) && !finds_outdated(status, pod);
 }
 
-/* Programs choose the number of their threads when they start. The id of release 0.6.0 lacks the
- * number of processors, so it belongs to that of its first pod. Earlier agents report none. */
-static bool needs_other_id(const struct auto_status *status, const struct auto_pod *pod)
-{
-    return status->processors > 0 && pod->report.processors > 0 &&
-           pod->report.processors != status->processors;
-}
-
 /* The pod with this uid, if it still reports this id. */
 static const struct auto_pod *current_pod(const struct auto_facts *facts, const char *name,
                                           const char *uid)
@@ -495,7 +487,7 @@ static void note_use(struct auto_status *status, const struct auto_facts *facts)
 
         if (status->processors == 0)
             status->processors = pod->report.processors;
-        if (needs_other_id(status, pod))
+        if (auto_pod_needs_other_id(status, pod))
             continue;
         used |= !pod->ended;
         if (*pod->owner.kind)
@@ -553,7 +545,8 @@ static void choose_source(struct auto_status *status, const struct auto_facts *f
     for (size_t i = 0; i < facts->pod_count && !*status->source.pod; i++) {
         const struct auto_pod *pod = facts->pods[i];
 
-        if (!auto_pod_waits(pod) || needs_other_id(status, pod) || can_be_restored(status, pod))
+        if (!auto_pod_waits(pod) || auto_pod_needs_other_id(status, pod) ||
+            can_be_restored(status, pod))
             continue;
         if (auto_version_is_usable(&status->version) && !status->version.outdated)
             note_outdated(status, facts, pod);
@@ -662,7 +655,7 @@ bool auto_decide_answer(const struct auto_status *status, const struct auto_pod 
 
     *answer =
         (struct auto_answer){.serial = pod->report.serial, .cold_seconds = status->cold_seconds};
-    if ((waits || early) && needs_other_id(status, pod)) {
+    if ((waits || early) && auto_pod_needs_other_id(status, pod)) {
         answer->action = AUTO_OTHER_ID;
         return true;
     }

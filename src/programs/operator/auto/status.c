@@ -48,6 +48,14 @@ enum auto_phase auto_status_phase(const struct auto_status *status)
     return status->failures > 0 ? AUTO_PHASE_FAILED : AUTO_PHASE_PENDING;
 }
 
+/* Programs choose the number of their threads when they start. The id of release 0.6.0 lacks the
+ * number of processors, so it belongs to that of its first pod. Earlier agents report none. */
+bool auto_pod_needs_other_id(const struct auto_status *status, const struct auto_pod *pod)
+{
+    return status->processors > 0 && pod->report.processors > 0 &&
+           pod->report.processors != status->processors;
+}
+
 static bool restores_work(const struct auto_status *status)
 {
     return auto_status_phase(status) == AUTO_PHASE_READY && !*status->reason.code;

@@ -113,6 +113,9 @@ bool auto_version_fails_on(const struct auto_version *version, const char *node)
 /* Whether there is a version, it is not retired, and its failures are few or due to one node. */
 bool auto_version_is_usable(const struct auto_version *version);
 
+/* Whether the id is for another number of processors than the pod has. */
+bool auto_pod_needs_other_id(const struct auto_status *status, const struct auto_pod *pod);
+
 /* Gives the conditions that have changed the time `now_usec`. */
 void auto_status_date_conditions(struct auto_status *status, int64_t now_usec);
 

@@ -1,6 +1,7 @@
 foreach name, sources : {
   'settings': ['plan/test-settings.c'],
   'auto': ['auto/test-decide.c'],
+  'auto-changes': ['auto/test-changes.c'],
   'auto-pod': ['auto/test-pod.c'],
   'checkpoint': ['dynamo/test-checkpoint.c'],
   'components': ['dynamo/test-components.c'],
