@@ -87,7 +87,7 @@ def check_files(cluster, folder):
         for name in ("by-argument", "by-folder"):
             pod = expect_next_pods(cluster, name, [2, "withdrawn"], 2, "saved")
             equal(report_of(pod)["whyOutdated"]["code"], "file-changed")
-        # No version of this one was restored yet, and that causes no pause.
+        # Two versions of this one were never restored, and that causes no pause yet.
         (folder / "key").unlink()
         pod = expect_next_pods(cluster, "by-argument", [2, None], 3, "saved")
         contains(json.dumps(report_of(pod)["whyOutdated"]), "file-changed", "/data/key")

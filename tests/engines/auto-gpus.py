@@ -64,13 +64,15 @@ def test_each_number_of_gpus_has_its_snapshot(machine):
 
 
 def test_a_machine_keeps_an_id_of_release_0_5_0_while_it_fits(machine):
-    # That id lacks the number of GPUs. The history of a machine shows that it has used it.
+    # That id lacks the numbers of GPUs and processors. The history of a machine shows that it has used it.
     expect_saved(machine, ENGINE, **install(machine, uuids("ab")))
     (history,) = machine.folder.glob("store/.auto/*.json")
     stem, _, machine_class = history.stem.rpartition("-")
-    former = history.rename(history.with_stem(f"{stem}-{(int(machine_class, 16) - 2) % 2**32:08x}"))
+    processors = json.loads(history.read_text())["processors"]
+    former_class = (int(machine_class, 16) - 2 - (processors << 16)) % 2**32
+    former = history.rename(history.with_stem(f"{stem}-{former_class:08x}"))
     machine.must("delete", history.stem)
-    former.write_text(json.dumps({"version": 1, "restored": True}))
+    former.write_text(json.dumps({"version": 1, "restored": True, "processors": processors}))
     save_with_memory(machine, uuids("ab"), uuids("b")[0])
     equal([one["id"] for one in machine.must("list")["snapshots"]], [former.stem])
     expect_restored(machine, ENGINE, **install(machine, uuids("ab")))
