@@ -9,8 +9,10 @@ endforeach
 
 differential_server = executable('differential-server', 'differential-servers/server.c',
   dependencies: threads, override_options: uninstrumented)
+differential_library = shared_library('fastmath', 'differential-servers/library.c',
+  soversion: 1, override_options: uninstrumented)
 
-suite_programs += [engine_servers, differential_server]
+suite_programs += [engine_servers, differential_server, differential_library]
 
 suites += {
   'engines/auto': {'long': true},

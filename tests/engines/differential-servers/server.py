@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""usage: python3 -S -E server.py KIND [ARGUMENT]
+"""usage: python3 -S -E server.py [[OPTION] FOLDER] KIND WAY
 
 Servers that answer with what they have found at their start. `GET /add/NAME` changes the state of those that have one.
 Thousands of them start, so they import next to nothing.
@@ -118,6 +118,69 @@ def release(way):
     return lambda _: found
 
 
+def model(way):
+    """The folder `origin` stands for a hub."""
+    folder = sys.argv[-3] if way == "argument" else os.environ[way] + ("/.cache" if way == "HOME" else "")
+    found = [read(f"{folder}/tuning.json"),
+             *(read(f"{folder}/adapters/{name}") for name in names_in(f"{folder}/adapters", ".pt"))]
+    for name in "weights.pt", "config.json":
+        if not os.path.exists(f"{folder}/model/{name}"):
+            os.makedirs(f"{folder}/model", exist_ok=True)
+            write(f"{folder}/model/{name}", read(f"origin/{name}"), "rename")
+        found.append(read(f"{folder}/model/{name}"))
+    return lambda _: found
+
+
+def hard_link(way):
+    """It never opens its files by their own names."""
+    def read_through_link(name):
+        if way == "kept" and os.path.lexists(f"work/{name}"):
+            os.unlink(f"work/{name}")
+        try:
+            os.link(name if data else f"data/{name}", f"work/{name}", src_dir_fd=data)
+        except FileNotFoundError:
+            return None
+        text = read(f"work/{name}")
+        if way != "kept":
+            os.unlink(f"work/{name}")
+        return text
+
+    data = os.open("data", os.O_PATH) if way == "descriptor" else None
+    found = [read_through_link("model"), read_through_link("adapter")]
+    if data:
+        os.close(data)
+    return lambda _: found
+
+
+def rotation(folder):
+    """As with rotation by date, it chooses the next name at its start. `GET /add/NAME` stands for midnight."""
+    path = f"{folder}/requests.log"
+    requests = open(path, "a")  # noqa: SIM115 (it stays open)
+    number = 1 + sum(name.startswith("requests.log.") for name in os.listdir(folder))
+
+    def answer(name):
+        nonlocal requests, number
+        if name:
+            requests.close()
+            os.rename(path, f"{path}.{number}")
+            requests, number = open(path, "a"), number + 1  # noqa: SIM115
+        print("request", name, file=requests, flush=True)
+        return number
+
+    return answer
+
+
+def library(way):
+    import _ctypes
+
+    try:
+        handle = _ctypes.dlopen("libfastmath.so.1" if way == "dlopen" else None)
+        found = _ctypes.call_function(_ctypes.dlsym(handle, "library_value"), ())
+    except OSError:
+        found = None
+    return lambda _: found
+
+
 def serve(answer):
     listener = _socket.socket()
     listener.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)
@@ -137,4 +200,4 @@ def serve(answer):
 
 
 with open(os.environ["LOG"], "a") as log:
-    serve(globals()[sys.argv[1]](sys.argv[2]))
+    serve(globals()[sys.argv[-2]](sys.argv[-1]))
