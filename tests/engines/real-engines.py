@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The commands of the manual for one machine, with the real vLLM and SGLang on the processor (cpu/)."""
+"""The commands of the manual for one machine, with the real vLLM and SGLang on the processor (cpu/), and ten
+restarts of each real engine."""
 import json
 import math
 import os
@@ -13,6 +14,8 @@ import zipfile
 
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, flip_memory, request
+from ollama import QUESTION as QUESTION_FOR_OLLAMA
+from ollama import Ollama
 from switcher import switch_under_load, use_programs_of_build
 
 from harness import check, contains, equal, hub, manual, read, run, safetensors, stores, wait_until
@@ -26,18 +29,26 @@ SGLANG = ["sglang", "serve", "--model-path", MODEL, "--enable-memory-saver", "--
           "torch_native", "--sampling-backend", "pytorch", "--max-total-tokens", "2048"]
 
 
-def install(machine, engine):
+def install(machine, engine, home=None):
     """The engine is in PATH, and the model in a cache of Hugging Face."""
     folder = stores.runtime(engine)
-    repository, commit = machine.folder / f"hub/models--{MODEL.replace('/', '--')}", "c" * 40
+    cache = home / ".cache/huggingface" if home else machine.folder
+    repository, commit = cache / f"hub/models--{MODEL.replace('/', '--')}", "c" * 40
     for name in ("refs", f"snapshots/{commit}"):
         (repository / name).mkdir(parents=True)
     (repository / "refs/main").write_text(commit)
     for file in (folder / "model").iterdir():
         (repository / "snapshots" / commit / file.name).symlink_to(file)
-    machine.environment = {**os.environ, "PATH": f"{folder}/bin:{os.environ['PATH']}", "HOME": str(machine.folder),
-                           "HF_HOME": str(machine.folder)}
+    machine.environment = {**os.environ, "PATH": f"{folder}/bin:{os.environ['PATH']}",
+                           "HOME": str(home or machine.folder), "HF_HOME": str(cache)}
     machine.timeout = 600
+
+
+@pytest.fixture(name="empty_home")
+def home_outside_of_tmp():
+    """The files in /tmp have rules of their own."""
+    with tempfile.TemporaryDirectory(prefix="stasis-home.", dir="/var/lib") as name:
+        yield pathlib.Path(name)
 
 
 @pytest.fixture(name="home")
@@ -165,7 +176,7 @@ def test_vllm_with_the_flag(machine):
     expect_cold_once("differs in the arguments")
 
 
-def test_vllm_is_restored_until_a_plugin_is_installed(machine, home):
+def test_ten_restarts_of_vllm_are_restored_until_a_plugin_is_installed(machine, home):
     def serve(*expected, root="store"):
         """As `vllm serve … >> vllm.log` in the home folder, with some clients. Returns the new part of the log."""
         with (home / "vllm.log").open("a") as log:
@@ -199,6 +210,37 @@ def test_vllm_is_restored_until_a_plugin_is_installed(machine, home):
     install_plugin(machine, home / "venv")
     contains(serve(", and saved ", "@2 ", "site-packages", "[file-changed]"), "The plugin is loaded")
     serve("restored auto-", "@2 ")
+
+
+def expect_ten_restores(machine, command, home):
+    for expected in [(", and saved ", "[snapshot-missing]"), *[("restored auto-", "@1 ")] * 10]:
+        start = Start(machine, command, cwd=home)
+        print(start.line())
+        contains(start.line(), *expected)
+        equal(completion(PORT)[0]["text"], " Paris.")
+        start.stop()
+
+
+def test_ten_restarts_of_sglang(machine, empty_home):
+    install(machine, "sglang", empty_home)
+    expect_ten_restores(machine, [*SGLANG, "--port", PORT], empty_home)
+
+
+def test_ten_restarts_of_llama_cpp(machine, empty_home):
+    machine.environment["HOME"] = str(empty_home)
+    # This build of the server lacks the libraries for larger batches.
+    command = [stores.runtime("llama-server") / "bin/llama-server", "--model", stores.runtime("model") / "model.gguf",
+               "--ctx-size", "512", "--threads", "1", "--ubatch-size", "16", "--port", PORT]
+    expect_ten_restores(machine, command, empty_home)
+
+
+def test_ten_restarts_of_ollama(machine, empty_home):
+    ollama = Ollama(machine, empty_home)
+    ollama.serve()
+    ollama.create_model()
+    for number in range(11):
+        equal(ollama.serve(), number > 0, "whether it was restored")
+        equal(ollama.ask("/api/generate", QUESTION_FOR_OLLAMA)["response"], " Paris.")
 
 
 def test_a_switcher_between_two_of_vllm(machine):
