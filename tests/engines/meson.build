@@ -37,6 +37,7 @@ suites += {
   'engines/profiles': {'long': true},
   'engines/reads': {'long': true, 'also': 'sanitized'},
   'engines/real-engines': {'only_long': true, 'slow': true},
+  'engines/real-servers': {'only_long': true, 'slow': true},
   'engines/start-record': {'long': true, 'also': 'sanitized'},
   'engines/tutorial': {},
 }
