@@ -5,7 +5,9 @@
 
 #include "base/basic/pattern.h"
 
-static const char *const logs[] = {"*.log", "*.log.[0-9]*", "nohup.out", "slurm-[0-9]*.out", NULL};
+#define ROTATED_LOG "*.log.[0-9]*"
+
+static const char *const logs[] = {"*.log", ROTATED_LOG, "nohup.out", "slurm-[0-9]*.out", NULL};
 
 static const char *const outputs[] = {
     "log",    "LOG",      "logfile",  "out",     "output",  "err",         "stdout",
@@ -41,6 +43,11 @@ static bool has_path_part(const char *path, const char *name)
 bool file_is_log(const char *path)
 {
     return pattern_matches_any(basename(path), logs);
+}
+
+bool file_is_rotated_log(const char *path)
+{
+    return fnmatch(ROTATED_LOG, basename(path), 0) == 0;
 }
 
 bool file_may_be_log(const char *path)

@@ -7,6 +7,7 @@
 
 /* Whether the name alone shows that it is a log. */
 bool file_is_log(const char *path);
+bool file_is_rotated_log(const char *path);
 
 /* Whether it is a log or other output, given that a program writes to it. Databases append to files
  * as well, for example redis to "appendonly.aof". */

@@ -42,8 +42,11 @@ static bool is_exempt_by_name(const char *path, unsigned facts)
 {
     if (file_is_of_machine(path) || (facts & FACT_OWN && text_ends_with(path, ".lock")))
         return true;
-    /* A log that a start reads or looks for may be its journal. */
+    /* A log that a start reads or looks for may be its journal. But a logger looks whether the name
+     * is free before it rotates. */
     if (file_is_log(path) && (facts & FACT_LASTING || !(facts & WAS_WANTED)))
+        return true;
+    if (file_is_rotated_log(path) && facts & FACT_OWN && !(facts & WAS_READ))
         return true;
     if (facts & FACT_LASTING && pattern_matches_any(path, passing_files))
         return true;

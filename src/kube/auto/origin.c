@@ -8,7 +8,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
-#include "host/reads/compare.h"
+#include "host/compare/read-list.h"
 
 enum { MINUTE = 60, HOUR = 3600, DAY = 24 * HOUR };
 enum { SERVICES_SHOWN = 2, SERVICE_BYTES = 108, SERVICES_BYTES = 512 };

@@ -9,14 +9,14 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/pattern.h"
 #include "base/basic/text.h"
+#include "data/model/listing.h"
 #include "host/files/path.h"
 
 #define SHM_DIRECTORY "/dev/shm"
 #define MULTIPATH_FOLDER "multipath" /* of multipathd, which many servers run */
 
-static const char *const model_files[] = {
-    "*.gguf", "*.safetensors", "*.bin",  "*.pt",   "*.pth", "*.ckpt",  "*.onnx", "*.engine",
-    "*.plan", "*.model",       "*.json", "*.yaml", "*.yml", "*.jinja", NULL};
+static const char *const model_settings[] = {"*.model", "*.json",  "*.yaml",
+                                             "*.yml",   "*.jinja", NULL};
 
 static bool is_named_in_text(const char *path, const char *const *texts)
 {
@@ -47,7 +47,8 @@ bool machine_shm_may_have_model(const struct workload_request *request)
                   AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC, STATX_TYPE, &st) < 0)
             continue;
         if (S_ISDIR(st.stx_mode) || S_ISLNK(st.stx_mode) ||
-            pattern_matches_any(path, model_files) || is_named_in_text(path, request->command) ||
+            model_name_classify(path) != MODEL_NAME_OTHER ||
+            pattern_matches_any(path, model_settings) || is_named_in_text(path, request->command) ||
             is_named_in_text(path, request->environment) ||
             is_named_in_text(path, (const char *const *)environ))
             return true;

@@ -14,6 +14,9 @@
 
 enum { OUTCOME_MAXIMUM = 512 << 10, REASON_BYTES = 120, PATH_BYTES = 20 };
 
+/* A user who learned of one file at each start would need as many starts. */
+enum { FILES_BYTES = 640 };
+
 /* Messages may have several lines, and texts of the workload. */
 static void append_flat(struct buffer *line, const char *text)
 {
@@ -69,7 +72,9 @@ static void append_reason(struct buffer *line, const char *label, const char *co
                           const char *message, size_t room)
 {
     CLEANUP(free_ptr) char *suffix = text_format(" [%s]", code);
-    CLEANUP(free_ptr) char *text = room ? shorten_message(message, room) : text_copy(message);
+    const size_t least = text_equal(code, "file-changed") ? FILES_BYTES : 0;
+    CLEANUP(free_ptr)
+    char *text = room ? shorten_message(message, MAX(room, least)) : text_copy(message);
 
     (void)buffer_printf(line, ". %s: ", label);
     append_flat(line, text);
@@ -85,6 +90,16 @@ static void append_hint(struct buffer *line, const char *code)
         (void)buffer_printf(line, ". See `snapshotctl explain %s`", code);
     else if (*entry->hint)
         (void)buffer_printf(line, ". %s", entry->hint);
+}
+
+/* What helps depends on the files, so the last sentence of the message has it. */
+static void append_advice(struct buffer *line, const char *message)
+{
+    const char *advice = "";
+
+    for (const char *stop = message; (stop = strstr(stop, ". ")); stop++)
+        advice = stop;
+    append_flat(line, advice);
 }
 
 /* Of two reasons, the user has to act on that of the save. */
@@ -111,6 +126,8 @@ static void append_unsaved(struct buffer *line, const struct auto_outcome *outco
                             second->message, state);
     else if (outcome->blames_unit)
         (void)buffer_printf(line, ". See \"A hardened unit\" in docs/guides/services.md");
+    else if (error_is(second, "file-changed"))
+        append_advice(line, room ? second->message : "");
     else
         append_hint(line, code);
 }

@@ -56,6 +56,7 @@ static const struct {
     {"/app/a.log", APPENDED | WRITING | FACT_ALLOWED, DEMAND_NOTHING},
     {"/logs/a.log", APPENDED | WRITING | FACT_NEW_FOR_COPY, DEMAND_NOTHING},
     {"/db/000003.log", APPENDED | WRITING | FACT_LISTED, DEMAND_AS_LEFT, OPTIONAL},
+    {"/app/a.log.2027-01-01", WROTE | FACT_MISSED | FACT_LISTED, DEMAND_NOTHING},
     {"/app/events.log", READ, DEMAND_AS_FOUND, NEEDED},
     {"/app/events.log", READ | FACT_LASTING, DEMAND_NOTHING},
     /* Caches. */
