@@ -23,8 +23,9 @@ def options_of_run():
 
 def check_line(line):
     """A line is short, and is for a person at one machine. Paths, ids, codes, numbers and variables count as one
-    letter."""
-    rest = re.sub(r"[^ ]*/[^ ]+|auto-[^ ]+@\d+|[0-9.]+ m?s\b|\d+|(?:\[|explain )[a-z-]+|\b[A-Z]+_[A-Z_]+", "X", line)
+    letter, and a list of files as its first."""
+    rest = re.sub(r"(\d+ files differ: [^;]*);[^[]*", r"\1 ", line)
+    rest = re.sub(r"[^ ]*/[^ ]+|auto-[^ ]+@\d+|[0-9.]+ m?s\b|\d+|(?:\[|explain )[a-z-]+|\b[A-Z]+_[A-Z_]+", "X", rest)
     check(len(rest) <= LINE_LENGTH, f"expected at most {LINE_LENGTH} characters, seen {len(rest)}: {rest}")
     equal(set(re.findall(r"--[a-z][a-z-]*", rest)) - options_of_run(), set(), f"options that `run` lacks in: {line}")
     equal(re.findall(r"\bpods?\b|annotation|kubectl|\bchart\b", rest), [], f"words for clusters in: {line}")

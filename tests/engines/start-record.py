@@ -80,7 +80,7 @@ CHANGES = {
 
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.long(but=["a key is deleted", "a listed folder grows", "an interpreter", "a byte of a large file",
-                       "a journal is listed", "a file was only looked at"])
+                       "a journal is listed", "a log is rotated"])
 def test_the_line_names_the_difference(machine, home, change):
     before, start, after, why = CHANGES[change]
     shell(home, before)

@@ -120,8 +120,7 @@ static int refuse_unmatchable(const struct capture *capture, const json_t *docum
         advice = text_copy("The next start tries again");
     else
         advice = text_format("If that is harmless, add it to %s", name_way_to_allow(capture));
-    return error_set(error, "file-changed", 0, "No later start could use the snapshot: %s. %s",
-                     findings->refused, advice);
+    return error_set(error, "file-changed", 0, "%s. %s", findings->refused, advice);
 }
 
 static int check_record_matches(const struct capture *capture, json_t *document,
