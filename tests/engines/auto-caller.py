@@ -178,14 +178,15 @@ def test_a_start_that_may_have_had_clients_is_not_saved(machine):
         start.stop()
 
     # Clients of the former server don't count while the new one is loading.
-    wait = "import time\nprint('loads', flush=True)\nwhile not os.path.exists('go'): time.sleep(0.01)"
+    wait = "import time\nprint('loads', flush=True)\nwhile not os.path.exists('signals/go'): time.sleep(0.01)"
+    (machine.folder / "signals").mkdir()
     with socket.create_server(("127.0.0.1", PORT), reuse_port=True) as former:
         start = start_answering(machine, None, "'new'", prepare=wait)
         start.wait_for(lambda: read(start.output), "its start")
         socket.create_connection(("127.0.0.1", PORT)).close()
         former.accept()[0].close()
     equal(request("/"), None)  # by now, the gate has looked for listeners that the client might have reached
-    (machine.folder / "go").touch()
+    (machine.folder / "signals/go").touch()
     contains(start.line(), ", and saved ")
 
 
