@@ -36,6 +36,7 @@ lz4 = dependency('liblz4')
 zstd = dependency('libzstd')
 uring = dependency('liburing')
 seccomp = dependency('libseccomp')
+bpf = dependency('libbpf', version: '>=1.1')
 # The part of libarchive that reads and writes a tar is small; the shared one brings 15 libraries along,
 # which take longer to load than most commands run.
 archive = cc.find_library('archive', static: true, required: false)

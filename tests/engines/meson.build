@@ -39,5 +39,6 @@ suites += {
   'engines/real-engines': {'only_long': true, 'slow': true},
   'engines/real-servers': {'only_long': true, 'slow': true},
   'engines/start-record': {'long': true, 'also': 'sanitized'},
+  'engines/trace': {},
   'engines/tutorial': {},
 }

@@ -16,6 +16,7 @@ struct start_record {
     json_t *tasks;     /* the working directory and the open files of each */
     json_t *first;     /* the same for the first process */
     json_t *services;  /* the keys are the addresses to which the start has connected */
+    json_t *ports;     /* the keys are those of the start's own servers */
     bool has_executed; /* the trace has seen a program begin */
 };
 

@@ -9,13 +9,9 @@
 #include <stdbool.h>
 
 #include "base/basic/error.h"
-#include "host/reads/trace-programs.h"
+#include "host/reads/trace-events.h"
 
-struct trace {
-    int maps[TRACE_MAPS], programs[TRACE_POINTS], links[TRACE_POINTS];
-    void *consumer, *producer; /* the mappings of the ring */
-    uint32_t ring_bytes;
-};
+struct trace;
 
 /* `process`: its open /proc/PID. The trace ends with trace_free(), or with this process. Error:
  * "reads-unknown". */
@@ -25,9 +21,9 @@ void trace_free(struct trace *trace);
 /* It is readable when there are events. Returns -1 for NULL. */
 int trace_descriptor(const struct trace *trace);
 
-/* `has_path`: whether the event has that member. Returns false to get no further events. */
-typedef bool trace_handler(const struct trace_event *event, bool has_path, void *context);
+/* `path` is what follows the event, or "". Returns false to get no further events. */
+typedef bool trace_handler(const struct trace_event *event, const char *path, void *context);
 
 /* Handles the events that have occurred until now, and later ones that would fill the ring
- * meanwhile. Returns false if some were lost. */
-bool trace_read(struct trace *trace, trace_handler *handle, void *context);
+ * meanwhile. Error: "reads-unknown", if some were lost. */
+int trace_read(struct trace *trace, trace_handler *handle, void *context, struct error *error);

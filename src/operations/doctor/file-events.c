@@ -3,6 +3,7 @@
  * kernels, so only the check of a node, which needs them, tries those. */
 #include <errno.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/fanotify.h>
@@ -10,6 +11,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
+#include "base/basic/leaf.h"
 #include "base/basic/text.h"
 #include "host/reads/trace.h"
 #include "host/workload/own-files-watch.h"
@@ -17,25 +19,60 @@
 
 #define TRACED_NAME "/proc/self/traced"
 
-static bool find_traced_name(const struct trace_event *event, bool has_path, void *context)
+enum { TRACED_LOOKUPS = 3000, INTERRUPTIONS = 200, INTERRUPTION_USEC = 50 };
+
+static bool count_traced_name(const struct trace_event *event, const char *path, void *context)
 {
-    *(bool *)context |= has_path && text_equal(event->path, TRACED_NAME);
+    *(unsigned *)context += event->number >= 0 && text_equal(path, TRACED_NAME);
     return true;
+}
+
+/* `context`: the set with the one processor that both leaves run on. */
+static int look_up_traced_name(int socket, void *context)
+{
+    (void)socket;
+    (void)sched_setaffinity(0, sizeof(cpu_set_t), context);
+    for (int i = 0; i < TRACED_LOOKUPS; i++)
+        (void)!access(TRACED_NAME, F_OK);
+    return 0;
+}
+
+/* A kernel that preempts the programs of a trace may skip them for the task that comes next. With
+ * lazy preemption, only a task of real time gets the processor at once. */
+static int interrupt_lookups(int socket, void *context)
+{
+    (void)socket;
+    (void)sched_setaffinity(0, sizeof(cpu_set_t), context);
+    (void)sched_setscheduler(0, SCHED_FIFO, &(struct sched_param){.sched_priority = 1});
+    for (int i = 0; i < INTERRUPTIONS; i++)
+        (void)usleep(INTERRUPTION_USEC);
+    return 0;
 }
 
 static int try_trace(struct error *error)
 {
     CLEANUP(close_fd) int process = open("/proc/self", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CLEANUP(leaf_done) struct leaf interrupter = LEAF_INIT, looker = LEAF_INIT;
     struct trace *trace = NULL;
-    bool is_found = false;
+    cpu_set_t processor;
+    unsigned count = 0;
     int r = trace_start(process, &trace, error);
 
-    if (r < 0)
-        return r;
-    (void)!access(TRACED_NAME, F_OK);
-    (void)trace_read(trace, find_traced_name, &is_found);
+    CPU_ZERO(&processor);
+    CPU_SET((size_t)sched_getcpu(), &processor);
+    if (r == 0)
+        r = leaf_start(interrupt_lookups, &processor, LEAF_DIES_WITH_PARENT, &interrupter, error);
+    if (r == 0)
+        r = leaf_start(look_up_traced_name, &processor, LEAF_DIES_WITH_PARENT, &looker, error);
+    if (r == 0) {
+        (void)leaf_finish(&looker);
+        r = trace_read(trace, count_traced_name, &count, error);
+    }
     trace_free(trace);
-    return is_found ? 0 : error_set(error, "reads-unknown", 0, "A trace with BPF shows no paths");
+    if (r == 0 && count != TRACED_LOOKUPS)
+        return error_set(error, "reads-unknown", 0, "A trace with BPF shows %u of %d paths", count,
+                         TRACED_LOOKUPS);
+    return r;
 }
 
 void examine_file_events(struct findings *findings)

@@ -5,3 +5,4 @@ test('read-rules', executable('test-read-rules', 'test-rules.c', dependencies: [
   suite: 'unit')
 test('read-models', executable('test-read-models', 'test-models.c', dependencies: [snapshot_fixture, reads]),
   suite: 'unit')
+test('trace', executable('test-trace', 'test-trace.c', dependencies: [basic, reads, cmocka]), suite: 'unit')
