@@ -20,7 +20,7 @@ KERNEL_ARGUMENTS = ("console=ttyS0 loglevel=4 mitigations=off nowatchdog cryptom
 
 
 def find_disk(kernel):
-    """The folder that make-server has made. kernel: "6.12", or None for the one of this Debian."""
+    """The folder that make-server has made. kernel: "6.12", "7.2", or None for the one of this Debian."""
     if not os.path.exists("/dev/net/tun"):
         raise Skip("the server's network needs /dev/net/tun")
     return runtime(f"server-{kernel}" if kernel else "server")
