@@ -152,7 +152,7 @@ static __always_inline void send_path(struct trace_state *state, struct message 
         path ? bpf_probe_read_user_str(message->path, sizeof message->path, path) : 0;
     struct trace_event *large;
 
-    message->event.is_unread = length < 0;
+    message->event.is_unread |= length < 0;
     if (length <= 1) {
         if (length < 0 || !needs_path)
             send_event(state, &message->event, 0);
@@ -160,7 +160,7 @@ static __always_inline void send_path(struct trace_state *state, struct message 
         send_event(state, &message->event, (uint64_t)length);
     } else if ((large = bpf_ringbuf_reserve(&ring, sizeof *large + PATH_MAX, 0))) {
         *large = message->event;
-        large->is_unread = bpf_probe_read_user_str(large + 1, PATH_MAX, path) < 0;
+        large->is_unread |= bpf_probe_read_user_str(large + 1, PATH_MAX, path) < 0;
         bpf_ringbuf_submit(large, 0);
     } else {
         state->has_lost_events = true;
@@ -262,10 +262,9 @@ static __always_inline void send_call(struct trace_state *state, struct message 
     } else if (call->path) {
         if (action == TRACE_OPEN && event->result >= 0)
             describe_opened_file(event);
-        if (call->links == TRACE_OPEN_HOW &&
-            bpf_probe_read_user(&event->arguments[2], 8, (void *)event->arguments[2]) < 0 &&
-            event->result >= 0)
-            state->has_lost_events = true;
+        if (call->links == TRACE_OPEN_HOW)
+            event->is_unread =
+                bpf_probe_read_user(&event->arguments[2], 8, (void *)event->arguments[2]) < 0;
         /* The C library makes fstat(3) a call with an empty path. */
         send_path(state, message, read_argument(event, call->path), action == TRACE_LOOK);
         event->is_second = true;

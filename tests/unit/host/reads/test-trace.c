@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/openat2.h>
 #include <net/if.h>
 #include <sched.h>
 #include <setjmp.h>
@@ -17,6 +18,7 @@
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/statfs.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -150,6 +152,8 @@ static void use_paths_in_rare_ways(void)
     MUST(statfs("volume", &status) < 0 && getxattr("labeled", "user.a", NULL, 0) < 0);
     MUST(inotify_add_watch(inotify_init(), "watched", IN_MODIFY) < 0 && chmod("mode", 0) < 0);
     MUST(execveat(AT_FDCWD, "tool", (char *[]){folder, NULL}, environ, 0) < 0);
+    MUST(syscall(SYS_openat2, AT_FDCWD, "made", &(struct open_how){O_CREAT | O_EXCL},
+                 sizeof(struct open_how)) >= 0);
     MUST(access(make_long_name(), F_OK) < 0 && mkfifo("pipe", 0600) == 0);
     MUST(bind(socket(AF_UNIX, SOCK_STREAM, 0), (const void *)&address, 2 + strlen("socket")) == 0);
     MUST(link("linked", "link") == 0 && open("link", O_RDONLY) >= 0 && unlink("link") == 0);
@@ -165,6 +169,7 @@ static void each_call_with_a_path_counts(void **state)
              (const char *[]){"volume", "labeled", "watched", "mode", "tool", "long", NULL};
          *name; name++)
         expect_uses(*name, LOOKUP_MISSED);
+    expect_uses("made", LOOKUP_OWN);
     expect_uses("pipe", LOOKUP_OWN);
     expect_uses("socket", LOOKUP_OWN);
     expect_uses("linked", LOOKUP_READ);
