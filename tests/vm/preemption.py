@@ -7,15 +7,15 @@ from on_server import findings_of_doctor, line_of, server_with_build
 
 from harness import contains, equal
 
-# The start looks at more than a thousand files, so that it is preempted while one is reported.
-START = "sh -c 'ls -lR /usr/lib/python3* >/dev/null; exec /opt/vllm/bin/vllm serve small --port 8001'"
+# The start looks at hundreds of files, so that it is preempted while one is reported.
+START = "sh -c 'ls -l /usr/bin >/dev/null; exec busybox httpd -f -p 8001'"
 
 
 @pytest.fixture(name="server", scope="module")
 def busy_server(request, own_network):
     with server_with_build(request.config, "7.2") as server:
         print(server.run("uname -rv; journalctl --dmesg --output cat --grep 'Dynamic Preempt'").stdout)
-        server.run("systemd-run --unit busy dd if=/dev/zero of=/dev/null bs=1")
+        server.run("echo ok >/srv/health; systemd-run --unit busy dd if=/dev/zero of=/dev/null bs=1")
         yield server
 
 
