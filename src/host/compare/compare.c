@@ -14,11 +14,13 @@
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
+#include "base/basic/name-list.h"
 #include "base/basic/text.h"
 #include "data/copy/thread-pool.h"
 #include "data/model/fingerprint.h"
 #include "host/compare/folders.h"
 #include "host/compare/library-cache.h"
+#include "host/compare/read-list.h"
 #include "host/state/digest-cache.h"
 #include "host/state/file-digests.h"
 #include "host/state/file-identity.h"
@@ -292,6 +294,25 @@ static void compare_log_birth(const struct found_file *file)
         note_change(file->row, "has been replaced, and is an open log");
 }
 
+/* A log may be missing, as on a new machine, unless it has got the next name of its rotation. */
+static bool was_log_renamed(const struct file_table *table, const struct file_row *row)
+{
+    const json_t *born = json_object_get(json_object_get(row->saved, "log"), "born");
+    CLEANUP(free_ptr)
+    char *parent = text_format("%.*s", (int)(basename(row->path) - row->path), row->path);
+    CLEANUP(close_fd) int folder = file_open_in_root(table->root, parent, O_PATH, 0);
+    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+    struct stat st;
+
+    (void)name_list_read_up_to(folder, READ_NAMES_MAXIMUM, &list);
+    for (size_t i = 0; i < list.count; i++)
+        if (text_starts_with(list.names[i], basename(row->path)) &&
+            fstatat(folder, list.names[i], &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+            st.st_ctim.tv_sec * 1000000000 + st.st_ctim.tv_nsec > json_integer_value(born))
+            return true;
+    return false;
+}
+
 static void compare_libraries(const struct found_file *file)
 {
     if (!has_saved_stamp(file))
@@ -358,7 +379,9 @@ static void compare_row(const struct file_table *table, struct file_row *row)
     const mode_t type = expectations[row->expects].type;
 
     if (handle == -ENOENT || handle == -ENOTDIR || handle == -ENAMETOOLONG || handle == -ELOOP) {
-        if (row->expects != EXPECT_ABSENCE)
+        if (row->expects == EXPECT_SAME_LOG && was_log_renamed(table, row))
+            note_change(row, "has been rotated, and is an open log");
+        else if (row->expects != EXPECT_ABSENCE)
             file_row_note(row, row->path, DIFFERENCE_MISSING, row->if_missing, "%s %s", row->path,
                           wordings[row->origin].missing);
     } else if (handle < 0 || fstat(handle, &file.st) < 0) {

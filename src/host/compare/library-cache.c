@@ -23,7 +23,8 @@ struct cache_header {
 
 struct cache_library {
     uint32_t flags, name, path; /* offsets from the header */
-    uint32_t unused[3];
+    uint32_t unused;
+    uint64_t features; /* that the processor needs for it */
 };
 
 static bool is_cache_text(const char *cache, size_t length, uint32_t offset)
@@ -34,7 +35,7 @@ static bool is_cache_text(const char *cache, size_t length, uint32_t offset)
 json_t *library_cache_read(int handle)
 {
     CLEANUP(free_ptr) char *link = text_format("/proc/self/fd/%d", handle), *text = NULL;
-    json_auto_t *libraries = json_object();
+    json_auto_t *libraries = json_object(), *settled = json_object();
     struct cache_header header;
     const char *cache = NULL;
     size_t length = 0;
@@ -53,8 +54,10 @@ json_t *library_cache_read(int handle)
         if (!is_cache_text(cache, length, library.name) ||
             !is_cache_text(cache, length, library.path))
             return NULL;
-        if (!(library.flags & ARCHITECTURE_MASK))
+        if (!(library.flags & ARCHITECTURE_MASK) || json_object_get(settled, cache + library.name))
             continue;
+        if (!library.features)
+            (void)json_object_set_new(settled, cache + library.name, json_true());
         if (!json_object_get(libraries, cache + library.name))
             (void)json_object_set_new(libraries, cache + library.name, json_array());
         (void)json_array_append_new(json_object_get(libraries, cache + library.name),

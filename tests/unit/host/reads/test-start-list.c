@@ -525,7 +525,7 @@ static void only_the_libraries_that_the_loader_was_asked_for_count(void **state)
     start_reads(scene, "/bundled/libown.so");
     start_looks_at(scene, "/lib/libwanted.so");
     expect_difference(scene, "");
-    put_library_cache(scene, "/lib/libown.so /12/libused.so.1 /lib/libnew.so");
+    put_library_cache(scene, "/lib/libown.so /12/libused.so.1 /11/libused.so.1 /lib/libnew.so");
     expect_difference(scene, "");
     put_library_cache(scene, "/13/libused.so.1");
     expect_difference(scene, "/etc/ld.so.cache has /13/libused.so.1 for libused.so.1 now");
@@ -547,8 +547,8 @@ static void a_log_may_grow_but_not_be_a_later_one(void **state)
     fd = openat(scene->root, "app.log", O_PATH | O_CLOEXEC);
     log = file_describe_log(fd);
     born = json_integer_value(json_object_get(log, "born"));
-    document = json_build("{s[] s[{ss ss so}]}", "files", "paths", "path", "/app.log", "type",
-                          "file", "log", log);
+    document = json_build("{s[] s[{ss ss sb so}]}", "files", "paths", "path", "/app.log", "type",
+                          "file", "optional", 1, "log", log);
     put(scene, "/app.log");
     expect_findings(scene, document, "");
     (void)json_object_set_new(log, "inode", json_string("of another file"));
@@ -557,6 +557,11 @@ static void a_log_may_grow_but_not_be_a_later_one(void **state)
     /* The source was on another machine, and this log is older than that one. */
     (void)json_object_set_new(log, "born", json_integer(born + 1));
     expect_findings(scene, document, born ? "" : "/app.log has been replaced");
+    (void)json_object_set_new(log, "born", json_integer(1));
+    drop(scene, "/app.log");
+    expect_findings(scene, document, "");
+    put(scene, "/app.log.1");
+    expect_findings(scene, document, "/app.log has been rotated");
 }
 
 static void a_name_of_the_machine_counts_as_a_whole_word(void **state)
