@@ -102,7 +102,7 @@ static void collect_names(json_t *set, const json_t *names, json_t *value)
     }
 }
 
-static void compare_listed_names(const struct listed_folder *folder)
+static void find_other_names(const struct listed_folder *folder)
 {
     struct file_row *row = folder->row;
     json_auto_t *expected = json_object();
@@ -160,5 +160,5 @@ void folder_compare_names(struct file_row *row, int handle, const json_t *exempt
         file_row_note(row, row->path, DIFFERENCE_UNREADABLE, row->if_changed,
                       "%s can't be listed to compare it", row->path);
     else if (was_listed)
-        compare_listed_names(&folder);
+        find_other_names(&folder);
 }

@@ -286,9 +286,9 @@ static int run_recorder(int socket, void *context)
     recorder.events = fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK,
                                     O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (recorder.listener < 0 || (recorder.events < 0 && !plan->traces_start) ||
-        find_watched_workload(&recorder, socket, &process) < 0)
+        find_watched_workload(&recorder, socket, &process) < 0 ||
+        fault_point("recorder-begin", NULL) < 0)
         return 1;
-    (void)fault_point("recorder-begin", NULL);
     recorder.record = read_record_new(recorder.root, &recorder.mounts);
     recorder.choice =
         (struct mount_choice){&recorder.mounts, plan->shm, plan->watches, plan->context};

@@ -141,12 +141,14 @@ static int check_record_matches(const struct capture *capture, json_t *document,
 static void search_arguments(const struct process *process, json_t *names, json_t *uses)
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/cmdline", (int)process->pid);
-    CLEANUP(free_ptr) char *use = text_format("an argument of %s", process->comm), *words = NULL;
+    CLEANUP(free_ptr)
+    char *use = text_format("an argument of %s", process->comm),
+         *arguments = NULL;
     size_t length = 0;
 
-    (void)file_read(AT_FDCWD, path, ARGUMENTS_MAXIMUM, &words, &length);
-    for (size_t at = 0; at < length; at += strlen(words + at) + 1)
-        machine_names_search(names, words + at, use, uses);
+    (void)file_read(AT_FDCWD, path, ARGUMENTS_MAXIMUM, &arguments, &length);
+    for (size_t at = 0; at < length; at += strlen(arguments + at) + 1)
+        machine_names_search(names, arguments + at, use, uses);
 }
 
 /* A pod's annotation accepts its name or address by naming a variable or its command. */

@@ -388,13 +388,13 @@ static void a_cache_may_lack_files_but_have_no_others(void **state)
 }
 
 /* The words come from the text of a file that an argument has named. */
-static void add_words(struct scene *scene, const char *words)
+static void add_settings(struct scene *scene, const char *text)
 {
-    CLEANUP(close_fd) int fd = memfd_create("words", MFD_CLOEXEC);
+    CLEANUP(close_fd) int fd = memfd_create("settings", MFD_CLOEXEC);
 
-    assert_int_equal(file_write_all(fd, words, strlen(words)), 0);
-    (void)json_object_set_new(scene->names.named, "/words", json_true());
-    read_names_add_text(&scene->names, getpid(), "/words", fd);
+    assert_int_equal(file_write_all(fd, text, strlen(text)), 0);
+    (void)json_object_set_new(scene->names.named, "/settings", json_true());
+    read_names_add_text(&scene->names, getpid(), "/settings", fd);
 }
 
 static void only_the_name_of_a_setting_makes_a_folder_a_cache(void **state)
@@ -413,9 +413,9 @@ static void only_the_name_of_a_setting_makes_a_folder_a_cache(void **state)
                  {"/app/x", 0}};
     struct scene *scene = *state;
 
-    add_words(scene, "--cache-dir /a MODEL_CACHE=/b {\"cacheDir\": \"/c\"} TRITON_CACHE_DIR=/d "
-                     "cache_server.py /e --use-cache /f --no-cache-dir /g "
-                     "TORCHINDUCTOR_CACHE_DIR=/tmp XDG_CACHE_HOME=/app");
+    add_settings(scene, "--cache-dir /a MODEL_CACHE=/b {\"cacheDir\": \"/c\"} TRITON_CACHE_DIR=/d "
+                        "cache_server.py /e --use-cache /f --no-cache-dir /g "
+                        "TORCHINDUCTOR_CACHE_DIR=/tmp XDG_CACHE_HOME=/app");
     read_names_resolve_caches(&scene->names, "/app");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_int_equal(read_names_find_facts(&scene->names, cases[i].path), cases[i].facts);
