@@ -68,6 +68,8 @@ CHANGES = {
                            "/.cache/a.pt has changed"),
     "a log is rotated": ("true", "log = open('app.log', 'a')", "mv app.log app.log.1; touch app.log",
                          "/app.log has been replaced"),
+    "a small library is deleted": ("echo a > a.so", "code = os.path.exists('a.so') and map_file('a.so', 5)", "rm a.so",
+                                   "/a.so is missing"),
     "a token": ("echo eyJa > token", "read('token')", "echo eyJb > token", "/token has changed"),
     "an interpreter": ("cp /bin/true a; cp /bin/true b; ln -s a tool; echo \"#!$PWD/tool\" > script; chmod +x script",
                        "os.system('./script')", "ln -sfn b tool", "/tool leads to b now"),

@@ -291,7 +291,7 @@ static void compare_log_birth(const struct found_file *file)
     const json_int_t born = json_integer_value(json_object_get(now, "born"));
 
     if (before && born ? born > before : !has_same_member(saved, now, "inode"))
-        note_change(file->row, "has been replaced, and is an open log");
+        note_change(file->row, "has been replaced by a later log");
 }
 
 /* A log may be missing, as on a new machine, unless it has got the next name of its rotation. */
@@ -380,7 +380,7 @@ static void compare_row(const struct file_table *table, struct file_row *row)
 
     if (handle == -ENOENT || handle == -ENOTDIR || handle == -ENAMETOOLONG || handle == -ELOOP) {
         if (row->expects == EXPECT_SAME_LOG && was_log_renamed(table, row))
-            note_change(row, "has been rotated, and is an open log");
+            note_change(row, "has been rotated");
         else if (row->expects != EXPECT_ABSENCE)
             file_row_note(row, row->path, DIFFERENCE_MISSING, row->if_missing, "%s %s", row->path,
                           wordings[row->origin].missing);

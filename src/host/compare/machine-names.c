@@ -80,7 +80,7 @@ json_t *machine_names_read(pid_t pid)
 
 static bool has_word(const char *text, const char *word)
 {
-    for (const char *at = text; (at = strstr(at, word)); at++)
+    for (const char *at = text; (at = strcasestr(at, word)); at++)
         if ((at == text || !isalnum((unsigned char)at[-1])) &&
             !isalnum((unsigned char)at[strlen(word)]))
             return true;

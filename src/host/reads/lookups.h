@@ -38,8 +38,9 @@ struct lookup {
     uint32_t index;     /* into `all` of the lookups */
     uint32_t listed_at; /* how many lookups there were when this folder was listed */
     bool is_watched;
-    bool has_modules; /* it is a listed folder with Python modules */
-    mode_t mode;      /* 0: it does not exist */
+    bool has_modules;    /* it is a listed folder with Python modules */
+    bool has_used_files; /* it is a folder below which the start has read or written */
+    mode_t mode;         /* 0: it does not exist */
     uid_t owner;
     gid_t group;
     uint64_t bytes;

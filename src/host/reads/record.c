@@ -296,8 +296,8 @@ void read_record_hash_modules(struct read_record *record)
 static json_t *describe_read_file(const struct read_record *record, const char *real, json_t *entry)
 {
     static const char *const private_members[] = {"link", "module", "reader", "inherited"};
-    const unsigned facts = FACT_LASTING | FACT_READ | FACT_EXISTS | FACT_FILE |
-                           read_names_find_facts(&record->names, real);
+    const unsigned facts =
+        FACT_LASTING | FACT_READ | FACT_FILE | read_names_find_facts(&record->names, real);
     json_t *described = json_build("{so}", "path", json_build_name(real));
 
     if (json_object_get(entry, "own") || is_own_path(record, real))

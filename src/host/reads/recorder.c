@@ -155,7 +155,7 @@ static void end_start_record(struct recorder *recorder)
 
         (void)json_object_del(entry, "facts");
         if (facts & FACT_READ && !(facts & FACT_OWN) &&
-            path_rule_choose(real, facts).demand != DEMAND_NOTHING)
+            path_rule_choose(real, facts).demand == DEMAND_AS_FOUND)
             (void)json_array_append(kept, entry);
     }
     if (!files || json_array_size(kept) > READ_LASTING_FILES_MAXIMUM)

@@ -63,8 +63,7 @@ static enum path_demand choose_for_cached(const char *path, unsigned facts)
         return DEMAND_NOTHING;
     if (!(facts & FACT_OWN))
         return DEMAND_AS_FOUND;
-    return facts & FACT_EXISTS && (facts & WAS_WANTED || !(facts & FACT_FILE)) ? DEMAND_AS_LEFT
-                                                                               : DEMAND_NOTHING;
+    return facts & WAS_WANTED || !(facts & FACT_FILE) ? DEMAND_AS_LEFT : DEMAND_NOTHING;
 }
 
 static enum path_demand choose_for_own(unsigned facts)
@@ -85,11 +84,13 @@ static enum path_demand choose_for_own(unsigned facts)
                : DEMAND_NOTHING;
 }
 
-static bool is_open_log(unsigned facts)
+/* A logger that opens its file only for the first line has looked at it to plan its rotation. */
+static bool is_log_in_use(const char *path, unsigned facts)
 {
-    const unsigned needed = FACT_FILE | FACT_APPENDED | FACT_OPEN_FOR_WRITING;
-
-    return (facts & needed) == needed && !(facts & (WAS_READ | FACT_NEW_FOR_COPY));
+    if (!(facts & FACT_FILE) || facts & (WAS_READ | FACT_NEW_FOR_COPY))
+        return false;
+    return facts & FACT_OWN ? facts & FACT_APPENDED && facts & FACT_OPEN_FOR_WRITING
+                            : file_is_log(path);
 }
 
 static enum path_demand choose_demand(const char *path, unsigned facts)
@@ -99,7 +100,7 @@ static enum path_demand choose_demand(const char *path, unsigned facts)
                            (facts & FACT_OF_ENGINE && (facts & FACT_OWN || is_token(path)));
     enum path_demand demand;
 
-    if (facts & (FACT_ELSEWHERE | FACT_ALLOWED))
+    if (facts & (FACT_ELSEWHERE | FACT_MAPPED | FACT_ALLOWED))
         return DEMAND_NOTHING;
     if (is_exempt)
         demand = DEMAND_NOTHING;
@@ -112,21 +113,31 @@ static enum path_demand choose_demand(const char *path, unsigned facts)
         demand = choose_for_own(facts);
     else /* If it was missing first, another program has created it during the start. */
         demand = facts & FACT_READ && facts & FACT_MISSED ? DEMAND_NEVER : DEMAND_AS_FOUND;
-    return demand == DEMAND_NOTHING && is_open_log(facts) ? DEMAND_SAME_LOG : demand;
+    return demand == DEMAND_NOTHING && is_log_in_use(path, facts) ? DEMAND_SAME_LOG : demand;
+}
+
+/* The program will write to a folder that it has prepared, and a database that it has open would
+ * come back with all that was purged. */
+static bool may_cache_lack(const char *path, unsigned facts)
+{
+    return path_is_cached(path, facts) && !(facts & FACT_READ && facts & FACT_OPEN_FOR_WRITING) &&
+           (!(facts & FACT_PREPARED) || facts & (FACT_OF_ENGINE | FACT_NEW_FOR_COPY));
 }
 
 /* A restore brings an open file back. A running program has to do without its temporary files, too,
  * when they are cleaned up. */
 struct path_rule path_rule_choose(const char *path, unsigned facts)
 {
+    const enum path_demand demand = choose_demand(path, facts);
     const bool is_dispensable =
         facts & FACT_OWN && (facts & FACT_ABOVE_OPTIONAL ||
                              (facts & (FACT_OPEN | FACT_TEMPORARY) && !(facts & FACT_READ)));
 
-    return (struct path_rule){
-        .demand = choose_demand(path, facts),
-        .may_be_missing = !(facts & FACT_DATABASE) &&
-                          (is_dispensable || facts & FACT_ENSURED || path_is_cached(path, facts))};
+    return (struct path_rule){.demand = demand,
+                              .may_be_missing =
+                                  !(facts & FACT_DATABASE) &&
+                                  (is_dispensable || demand == DEMAND_SAME_LOG ||
+                                   facts & FACT_ENSURED || may_cache_lack(path, facts))};
 }
 
 json_t *path_rule_apply(json_t *entry, const char *path, unsigned facts)

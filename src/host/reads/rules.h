@@ -20,7 +20,7 @@ enum path_fact {
     FACT_LISTED = 1 << 6,    /* it would have found it by a listing, as a database its journals */
     FACT_ENSURED = 1 << 7,   /* it would have created this temporary folder, which is empty */
 
-    FACT_EXISTS = 1 << 8,
+    FACT_PREPARED = 1 << 8, /* it has made sure of this folder, and has used no file in it */
     FACT_FILE = 1 << 9,
     FACT_LINK = 1 << 10,
 
@@ -42,6 +42,7 @@ enum path_fact {
     FACT_TEMPORARY = 1 << 21,      /* it is in a temporary folder */
     FACT_ABOVE_OPTIONAL = 1 << 22, /* an own file below it may be missing */
     FACT_NEW_FOR_COPY = 1 << 23,   /* it is on a volume that each pod gets anew */
+    FACT_MAPPED = 1 << 24,         /* as a library is, which the list of open files compares */
 };
 
 enum path_demand {
@@ -62,7 +63,7 @@ struct path_rule {
 struct path_rule path_rule_choose(const char *path, unsigned facts);
 
 /* Returns a new entry for READ_FILES_NAME from one of the recorder, or NULL if a restore expects
- * nothing. That of an open log needs the member "log". */
+ * nothing. That of a log in use needs the member "log". */
 json_t *path_rule_apply(json_t *entry, const char *path, unsigned facts);
 
 /* Whether the workload can do without the file, because it would fetch or compute it again. */

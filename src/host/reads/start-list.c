@@ -68,6 +68,8 @@ static unsigned gather_facts(const struct start_list *list, const struct lookup 
     const bool is_own = is_moved || has_use(lookup, LOOKUP_OWN);
     const bool is_missed = has_use(lookup, LOOKUP_MISSED);
     const bool was_there = lookup->contents && !is_moved && !(is_missed && is_own);
+    const bool is_prepared = S_ISDIR(lookup->mode) && !lookup->has_used_files &&
+                             has_use(lookup, LOOKUP_OWN | LOOKUP_ENSURED);
     const bool is_empty_folder =
         json_array_size(lookup->names) == 0 && !json_object_get(list->present, lookup->path);
 
@@ -80,7 +82,7 @@ static unsigned gather_facts(const struct start_list *list, const struct lookup 
            (is_empty_folder && json_object_get(list->temporary->folders, lookup->path)
                 ? FACT_ENSURED
                 : 0) |
-           (lookup->mode ? FACT_EXISTS : 0) | (S_ISREG(lookup->mode) ? FACT_FILE : 0) |
+           (is_prepared ? FACT_PREPARED : 0) | (S_ISREG(lookup->mode) ? FACT_FILE : 0) |
            (S_ISLNK(lookup->mode) ? FACT_LINK : 0);
 }
 
@@ -181,6 +183,21 @@ static bool has_used_one_of(struct lookups *lookups, const json_t *paths)
     return false;
 }
 
+/* As Python's ctypes.util.find_library() does, which then searches all of the cache. */
+static bool has_run_ldconfig(const struct lookups *lookups)
+{
+    static const char *const paths[] = {"/sbin/ldconfig", "/usr/sbin/ldconfig",
+                                        "/usr/bin/ldconfig"};
+
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        const struct lookup *program = lookups_find(lookups, paths[i]);
+
+        if (program && has_use(program, LOOKUP_READ))
+            return true;
+    }
+    return false;
+}
+
 /* The loader has asked the cache for the libraries that it has found there, or nowhere. */
 static json_t *describe_library_cache(struct lookups *lookups, struct lookup *lookup)
 {
@@ -210,6 +227,8 @@ static json_t *describe_contents(const struct start_list *list, struct lookup *l
 {
     const enum path_demand demand = path_rule_choose(lookup->path, facts).demand;
 
+    if (demand == DEMAND_LIBRARIES && !(facts & FACT_OWN) && has_run_ldconfig(list->lookups))
+        return json_copy(lookup->contents);
     if (demand == DEMAND_LIBRARIES)
         return describe_library_cache(list->lookups, lookup);
     if (demand == DEMAND_NEVER)
@@ -273,6 +292,21 @@ static bool has_only_to_exist(const struct start_list *list, const struct lookup
            !is_below_own_folder(list->lookups, folder);
 }
 
+static void mark_folders_above(const struct lookups *lookups, const struct lookup *file)
+{
+    CLEANUP(free_ptr) char *path = text_copy(file->path);
+
+    for (char *slash; (slash = strrchr(path, '/')) > path;) {
+        struct lookup *folder;
+
+        *slash = 0;
+        folder = lookups_find(lookups, path);
+        if (!folder || folder->has_used_files)
+            return;
+        folder->has_used_files = true;
+    }
+}
+
 static void add_all_lookups(const struct start_list *list)
 {
     const struct lookups *lookups = list->lookups;
@@ -290,6 +324,8 @@ static void add_all_lookups(const struct start_list *list)
             continue;
         if (is_own || (lookup->uses && is_below_own_folder(lookups, lookup)))
             json_decref(lookups_renew(list->lookups, lookup, false));
+        if (!S_ISDIR(lookup->mode) && (is_own || has_use(lookup, LOOKUP_READ)))
+            mark_folders_above(lookups, lookup);
         if (is_own && lookup->mode)
             append_to_folder(list->free_names, lookup->path);
         is_added[i] = has_only_to_exist(list, lookup);

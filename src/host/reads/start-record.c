@@ -436,10 +436,11 @@ static void note_socket_call(struct start_record *record, struct path_use *use)
     const struct sockaddr_un *address = (const void *)use->path;
 
     if (use->action == TRACE_CONNECT) {
-        /* After a signal, too, the kernel goes on connecting. Its own numbers for that are 512 and
-         * above. */
-        if (event->is_stream && (event->result == 0 || event->result == -EINPROGRESS ||
-                                 event->result == -EINTR || event->result <= -512))
+        /* A start that was refused may have done without the service. After a signal, too, the
+         * kernel goes on connecting. Its own numbers for that are 512 and above. */
+        if (event->is_stream &&
+            (event->result == 0 || event->result == -EINPROGRESS ||
+             event->result == -ECONNREFUSED || event->result == -EINTR || event->result <= -512))
             note_connection(record, event, address);
     } else if (event->port && event->result == 0) {
         note_own_port(record, event->port);

@@ -120,6 +120,11 @@ static int check_proc_files(const struct capture_source *source, const struct cr
     return restricted ? check_restricted_files(source, error) : 0;
 }
 
+static bool is_left_out(const char *path, const void *context)
+{
+    return is_saved(path, context) || capture_start_record_needs_library(context, path);
+}
+
 int capture_save_files(struct capture *capture, struct error *error)
 {
     static const struct rootfs_ids same_ids;
@@ -135,7 +140,7 @@ int capture_save_files(struct capture *capture, struct error *error)
         .remaps = capture->extra_state.remaps,
         .folders = json_object_get(capture->reads.start, "folders"),
         .readers = source->container ? &threads : NULL,
-        .is_saved = is_saved,
+        .is_saved = is_left_out,
         .context = capture,
     };
     struct criu_file *files = NULL;

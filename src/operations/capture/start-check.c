@@ -49,8 +49,10 @@ static int check_open_databases(const struct capture *capture, struct error *err
         if (is_file_new_for_copy(capture, real) && !path_matches_patterns(real, reads->patterns))
             return error_set(error, "file-changed", 0,
                              "A restored program would get a copy of the open database %s, to "
-                             "which SQLite would not write. Keep it on a lasting disk or volume",
-                             real);
+                             "which SQLite would not write. %s",
+                             real,
+                             capture->source.container ? "Keep it on a lasting volume"
+                                                       : "Create it before the start");
     }
     return 0;
 }
@@ -114,8 +116,7 @@ static int refuse_unmatchable(const struct capture *capture, const json_t *docum
         }
     }
     if (open)
-        advice =
-            text_format("The program can be saved only if it opens %s after it is ready", open);
+        advice = text_format("Let the program open %s only after it is ready", open);
     else if (are_all_first)
         advice = text_copy("The next start tries again");
     else
@@ -142,8 +143,7 @@ static void search_arguments(const struct process *process, json_t *names, json_
 {
     CLEANUP(free_ptr) char *path = text_format("/proc/%d/cmdline", (int)process->pid);
     CLEANUP(free_ptr)
-    char *use = text_format("an argument of %s", process->comm),
-         *arguments = NULL;
+    char *use = text_format("an argument of %s", process->comm), *arguments = NULL;
     size_t length = 0;
 
     (void)file_read(AT_FDCWD, path, ARGUMENTS_MAXIMUM, &arguments, &length);

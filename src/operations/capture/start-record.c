@@ -7,6 +7,7 @@
 
 #include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
+#include "base/basic/installation.h"
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "data/model/lookup.h"
@@ -104,7 +105,7 @@ static unsigned find_facts_of_use(const char *real, unsigned use)
                            (use & FILE_USE_MAPPED && kept_file_limit(real, NULL, true) == 0);
 
     return (use ? FACT_OPEN : 0) | (use & FILE_USE_WRITTEN ? FACT_OPEN_FOR_WRITING : 0) |
-           (is_mapped ? FACT_ELSEWHERE : 0);
+           (is_mapped ? FACT_MAPPED : 0);
 }
 
 static bool is_in_empty_dir(const struct capture *capture, const char *real)
@@ -278,6 +279,15 @@ json_t *capture_start_record_choose(const struct capture *capture)
     add_chosen_entries(capture, reads->files, optional, document);
     add_chosen_entries(capture, reads->paths, optional, document);
     return document;
+}
+
+bool capture_start_record_needs_library(const struct capture *capture, const char *real)
+{
+    const unsigned facts = capture_start_record_facts(json_object_get(capture->reads.files, real));
+    const struct path_rule rule = path_rule_choose(real, facts & ~(unsigned)FACT_MAPPED);
+
+    return facts & FACT_MAPPED && !(facts & FACT_OWN) && rule.demand != DEMAND_NOTHING &&
+           !rule.may_be_missing && !text_ends_with(real, "/" PART_GPU_LIBRARY);
 }
 
 static const json_t *find_compared_path(const struct capture *capture, const char *real)

@@ -18,6 +18,10 @@ json_t *capture_start_record_choose(const struct capture *capture);
 /* Returns enum path_fact (host/reads/rules.h). */
 unsigned capture_start_record_facts(const json_t *entry);
 
+/* Whether a mapped file has to be on the target, where a cold start would need it, too. Then the
+ * snapshot must not bring it back. */
+bool capture_start_record_needs_library(const struct capture *capture, const char *real);
+
 /* Looks for deleted files in CRIU's images that a restore must not create before it has compared
  * the record. */
 void capture_start_record_note_ghosts(struct capture *capture, int root);

@@ -11,9 +11,8 @@
 #include "host/reads/rules.h"
 
 enum {
-    THERE = FACT_EXISTS | FACT_FILE,
-    READ = THERE | FACT_READ,
-    WROTE = THERE | FACT_OWN,
+    READ = FACT_FILE | FACT_READ,
+    WROTE = FACT_FILE | FACT_OWN,
     APPENDED = WROTE | FACT_APPENDED,
     WRITING = FACT_OPEN | FACT_OPEN_FOR_WRITING,
 };
@@ -33,7 +32,7 @@ static const struct {
     {"/app/settings", READ | FACT_MISSED, DEMAND_NEVER, NEEDED},
     {"/app/settings", READ | FACT_ALLOWED, DEMAND_NOTHING},
     {"/app/settings", READ | FACT_OF_ENGINE, DEMAND_AS_FOUND, NEEDED},
-    {"/app/library.so", READ | FACT_ELSEWHERE, DEMAND_NOTHING},
+    {"/app/library.so", READ | FACT_MAPPED, DEMAND_NOTHING},
     /* The start's own files. */
     {"/app/rendered", WROTE, DEMAND_AS_LEFT, NEEDED},
     {"/app/rendered", WROTE | FACT_OF_ENGINE, DEMAND_NOTHING},
@@ -49,6 +48,7 @@ static const struct {
     {"/app/uv.lock", READ, DEMAND_AS_FOUND, NEEDED},
     /* Logs and journals. */
     {"/app/requests", APPENDED, DEMAND_NOTHING},
+    {"/app/delayed.log", FACT_FILE, DEMAND_SAME_LOG, OPTIONAL},
     {"/app/output", WROTE | WRITING, DEMAND_NOTHING},
     {"/app/requests", APPENDED | WRITING, DEMAND_SAME_LOG, OPTIONAL},
     {"/var/log/app", APPENDED | WRITING | FACT_MISSED, DEMAND_SAME_LOG, OPTIONAL},
@@ -66,18 +66,21 @@ static const struct {
     {"/root/.cache/fetched", WROTE | FACT_MISSED, DEMAND_AS_LEFT, OPTIONAL},
     {"/root/.cache/refreshed", READ | FACT_OWN, DEMAND_AS_LEFT, OPTIONAL},
     {"/root/.cache/statistics", WROTE, DEMAND_NOTHING},
-    {"/root/.cache/a.part", FACT_OWN | FACT_MISSED, DEMAND_NOTHING},
+    {"/root/.cache/a.part", FACT_OWN | FACT_MISSED, DEMAND_AS_LEFT, OPTIONAL},
+    {"/root/.cache/templates", FACT_PREPARED, DEMAND_AS_FOUND, NEEDED},
+    {"/root/.cache/templates", FACT_PREPARED | FACT_OF_ENGINE, DEMAND_AS_FOUND, OPTIONAL},
+    {"/root/.cache/a.db", READ | FACT_OWN | WRITING, DEMAND_AS_LEFT, NEEDED},
     {"/data/a.onnx", READ | FACT_IN_CACHE, DEMAND_AS_FOUND, OPTIONAL},
     {"/data/cache/a.onnx", READ, DEMAND_AS_FOUND, NEEDED},
     {"/root/.cache/uv/site-packages/a.py", READ, DEMAND_AS_FOUND, NEEDED},
     {"/root/.cache/huggingface/token", READ, DEMAND_AS_FOUND, NEEDED},
     {"/root/.cache/huggingface/token", READ | FACT_OF_ENGINE, DEMAND_NOTHING},
     {HUB "/blobs/1", READ | FACT_IN_COMPILE_CACHE, DEMAND_AS_FOUND, OPTIONAL},
-    {HUB "/snapshots/1/config.json", FACT_EXISTS | FACT_LINK, DEMAND_AS_FOUND, OPTIONAL},
+    {HUB "/snapshots/1/config.json", FACT_LINK, DEMAND_AS_FOUND, OPTIONAL},
     {HUB "/snapshots/1/vocab.json", FACT_MISSED, DEMAND_NOTHING},
     /* Compile caches, and the machine. */
     {"/data/kernel", READ | FACT_IN_COMPILE_CACHE, DEMAND_NOTHING},
-    {"/root/.humming", FACT_EXISTS, DEMAND_NOTHING},
+    {"/root/.humming", 0, DEMAND_NOTHING},
     {"/root/.tilelang/cache/a/executable.so", READ, DEMAND_NOTHING},
     {"/tmp/root/quack_cache/a.o", READ, DEMAND_NOTHING},
     {"/root/.nv/ComputeCache/index", READ, DEMAND_NOTHING},

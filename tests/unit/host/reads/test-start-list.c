@@ -535,6 +535,34 @@ static void only_the_libraries_that_the_loader_was_asked_for_count(void **state)
     expect_difference(scene, "/etc/ld.so.cache has nothing for libused.so.1 now");
 }
 
+static void after_ldconfig_the_whole_cache_counts(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/etc/");
+    put(scene, "/sbin/ldconfig");
+    put_library_cache(scene, "");
+    start_reads(scene, "/sbin/ldconfig");
+    start_reads(scene, "/etc/ld.so.cache");
+    expect_difference(scene, "");
+    put_library_cache(scene, "/lib/libnew.so");
+    expect_difference(scene, "/etc/ld.so.cache has changed");
+}
+
+static void a_folder_of_a_cache_is_needed_if_it_is_for_later(void **state)
+{
+    struct scene *scene = *state;
+
+    start_ensures(scene, "/root/.cache/templates");
+    start_ensures(scene, "/root/.cache/model");
+    start_writes(scene, "/root/.cache/model/weights");
+    expect_difference(scene, "");
+    drop(scene, "/root/.cache/model");
+    expect_difference(scene, "");
+    drop(scene, "/root/.cache");
+    expect_difference(scene, "/root/.cache/templates is gone");
+}
+
 static void a_log_may_grow_but_not_be_a_later_one(void **state)
 {
     struct scene *scene = *state;
@@ -573,7 +601,7 @@ static void a_name_of_the_machine_counts_as_a_whole_word(void **state)
     machine_names_search(names, "/srv/gpu-a2/xgpu-a/192.0.2.10", "a path", uses);
     assert_int_equal(machine_names_check(uses, 0, &error), 0);
     machine_names_search(names, "--announce=192.0.2.1:80", "an argument", uses);
-    machine_names_search(names, "/srv/hosts/gpu-a.json", "a path", uses);
+    machine_names_search(names, "/srv/hosts/GPU-A.json", "a path", uses);
     machine_names_search(names, "/srv/hosts/gpu-a.yaml", "a second path", uses);
     assert_int_equal(json_array_size(uses), 2);
     assert_int_equal(json_array_remove(uses, 0), 0);
@@ -624,6 +652,8 @@ int main(void)
         SCENE_TEST(only_the_start_may_remove_a_name_before_the_listing_is_recorded),
         SCENE_TEST(a_record_without_its_beginning_is_incomplete),
         SCENE_TEST(only_the_libraries_that_the_loader_was_asked_for_count),
+        SCENE_TEST(after_ldconfig_the_whole_cache_counts),
+        SCENE_TEST(a_folder_of_a_cache_is_needed_if_it_is_for_later),
         SCENE_TEST(a_log_may_grow_but_not_be_a_later_one),
         cmocka_unit_test(a_name_of_the_machine_counts_as_a_whole_word),
         cmocka_unit_test(a_list_with_too_many_values_is_not_parsed),

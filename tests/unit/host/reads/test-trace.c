@@ -336,8 +336,8 @@ static void the_services_of_others_are_named(void **state)
     (void)state;
     expect_problem(ask_services, "");
     next = json_object_iter(record->services);
-    for (const char *const *name = (const char *[]){"192.0.2.9:8000", "[::1]:80", "127.0.0.1:5432",
-                                                    "127.0.0.1:1000", NULL};
+    for (const char *const *name = (const char *[]){"127.0.0.1:81", "192.0.2.9:8000", "[::1]:80",
+                                                    "127.0.0.1:5432", "127.0.0.1:1000", NULL};
          *name; name++, next = json_object_iter_next(record->services, next))
         assert_string_equal(json_object_iter_key(next), *name);
     assert_int_equal(json_object_size(record->services), 64);
