@@ -365,6 +365,20 @@ def test_changed_file(setup):
 
 
 @pytest.mark.long
+def test_settings_by_host_name(setup):
+    """A start that has looked for a file with its pod's name is restored in that pod, and in no other"""
+    command = ["sh", "-c", '[ -e "/data/$(uname -n).json" ]; exec "$@"', "sh", *ENGINE]
+    with Labelled(setup, command) as source:
+        operation = source.order(SOURCE)
+        source.await_start()
+        equal(operation.result().get("code"), None)
+        with Labelled(setup, command) as other:
+            contains(other.order(RESTORE, source.name).result()["message"], f" in /data/{source.name}.json")
+        source.container.stop()
+        equal(source.start().order(RESTORE).result().get("code"), None)
+
+
+@pytest.mark.long
 def test_temporary_volume(setup):
     """Other names in a temporary folder on a volume don't count, and a folder that the start ensures comes back"""
     def with_names(*names):

@@ -7,8 +7,8 @@
 #include <ifaddrs.h>
 #include <limits.h>
 #include <net/if.h>
-#include <pthread.h>
 #include <sched.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -17,21 +17,14 @@
 #include "base/basic/text.h"
 #include "base/proc/namespaces.h"
 
-struct name_reading {
-    pid_t pid;
-    json_t *names;
-};
-
-static bool enter_namespace_of(pid_t pid, const char *kind)
+static void add_host_name(json_t *names)
 {
-    CLEANUP(free_ptr) char *theirs = text_format("/proc/%d/ns/%s", (int)pid, kind);
-    CLEANUP(free_ptr) char *ours = text_format("/proc/self/ns/%s", kind);
-    CLEANUP(close_fd) int fd = -1;
+    char host[HOST_NAME_MAX + 1] = "";
 
-    if (pid == 0 || namespace_inode(AT_FDCWD, theirs) == namespace_inode(AT_FDCWD, ours))
-        return true;
-    fd = open(theirs, O_RDONLY | O_CLOEXEC);
-    return setns(fd, 0) == 0;
+    (void)gethostname(host, sizeof host - 1);
+    *strchrnul(host, '.') = 0;
+    if (*host && !text_equal(host, "localhost"))
+        (void)json_object_set_new(names, host, json_true());
 }
 
 static void add_machine_address(json_t *names, const struct ifaddrs *interface)
@@ -48,34 +41,45 @@ static void add_machine_address(json_t *names, const struct ifaddrs *interface)
         (void)json_object_set_new(names, text, json_true());
 }
 
-/* It runs in a thread of its own, which is the only one that enters the namespaces. */
-static void *read_names_inside(void *context)
+static void add_machine_addresses(json_t *names)
 {
-    const struct name_reading *reading = context;
-    char host[HOST_NAME_MAX + 1] = "";
-    struct ifaddrs *all = NULL;
+    struct ifaddrs *all;
 
-    if (enter_namespace_of(reading->pid, "uts"))
-        (void)gethostname(host, sizeof host - 1);
-    *strchrnul(host, '.') = 0;
-    if (*host && !text_equal(host, "localhost"))
-        (void)json_object_set_new(reading->names, host, json_true());
-    if (!enter_namespace_of(reading->pid, "net") || getifaddrs(&all) < 0)
-        return NULL;
+    if (getifaddrs(&all) < 0)
+        return;
     for (const struct ifaddrs *interface = all; interface; interface = interface->ifa_next)
-        add_machine_address(reading->names, interface);
+        add_machine_address(names, interface);
     freeifaddrs(all);
-    return NULL;
+}
+
+static void add_names_in_namespace(json_t *names, pid_t pid, const char *kind,
+                                   void (*add)(json_t *names))
+{
+    CLEANUP(free_ptr) char *theirs = text_format("/proc/%d/ns/%s", (int)pid, kind);
+    CLEANUP(free_ptr) char *ours = text_format("/proc/self/ns/%s", kind);
+    CLEANUP(close_fd) int there = -1, back = -1;
+
+    if (pid == 0 || namespace_inode(AT_FDCWD, theirs) == namespace_inode(AT_FDCWD, ours)) {
+        add(names);
+        return;
+    }
+    there = open(theirs, O_RDONLY | O_CLOEXEC);
+    back = open(ours, O_RDONLY | O_CLOEXEC);
+    /* The first call shows that this process may return. */
+    if (there < 0 || back < 0 || setns(back, 0) < 0 || setns(there, 0) < 0)
+        return;
+    add(names);
+    if (setns(back, 0) < 0)
+        abort();
 }
 
 json_t *machine_names_read(pid_t pid)
 {
-    struct name_reading reading = {pid, json_object()};
-    pthread_t thread;
+    json_t *names = json_object();
 
-    if (pthread_create(&thread, NULL, read_names_inside, &reading) == 0)
-        (void)pthread_join(thread, NULL);
-    return reading.names;
+    add_names_in_namespace(names, pid, "uts", add_host_name);
+    add_names_in_namespace(names, pid, "net", add_machine_addresses);
+    return names;
 }
 
 static bool has_word(const char *text, const char *word)
