@@ -352,11 +352,22 @@ static bool is_time_of_call(int64_t time, int64_t call)
     return time > call - CALL_NSEC && time <= call;
 }
 
-static void note_touch(const struct lookups *lookups, struct lookup *lookup)
+/* On an overlay, a change also gives all folders above it new times. */
+static void note_touch(const struct lookups *lookups, const struct lookup *changed)
 {
-    lookup->touched = lookups->now;
-    if (is_time_of_call(lookup->unexplained, lookups->now))
-        lookup->unexplained = 0;
+    CLEANUP(free_ptr) char *path = text_copy(changed->path);
+
+    for (char *end = path + strlen(path); end; end = strrchr(path, '/')) {
+        struct lookup *lookup;
+
+        *end = 0;
+        lookup = lookups_find(lookups, *path ? path : "/");
+        if (!lookup)
+            continue;
+        lookup->touched = lookups->now;
+        if (is_time_of_call(lookup->unexplained, lookups->now))
+            lookup->unexplained = 0;
+    }
 }
 
 /* As root, SQLite sets the owner of its write-ahead log right after it has opened it. If nothing
@@ -456,11 +467,7 @@ void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t r
 
 void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use)
 {
-    CLEANUP(free_ptr) char *above = path_parent(lookup->path);
-    struct lookup *folder = lookups_find(lookups, *above ? above : "/");
-
-    if (folder)
-        note_touch(lookups, folder);
+    note_touch(lookups, lookup);
     if (!(lookup->uses & LOOKUP_OWN))
         lookup->uses |= LOOKUP_OWN | use;
     if (lookup->uses & LOOKUP_READ && !lookup->contents)

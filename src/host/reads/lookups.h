@@ -51,7 +51,7 @@ struct lookup {
     json_t *names;                   /* of a folder that was listed */
     json_t *late_names;  /* the keys are those of them that may be newer than the listing */
     int64_t unexplained; /* a change of that folder after its listing, by another program; or 0 */
-    int64_t touched;     /* when the start has last changed it, or a name in it */
+    int64_t touched;     /* when the start has last changed it, or a path below it */
     json_t *stamp;       /* of that folder then, if it shows each change of its names; or NULL */
     json_t *contents;    /* the fingerprint, with LOOKUP_READ; NULL: not yet taken */
 };

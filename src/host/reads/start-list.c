@@ -86,7 +86,8 @@ static unsigned gather_facts(const struct start_list *list, const struct lookup 
            (S_ISLNK(lookup->mode) ? FACT_LINK : 0);
 }
 
-/* A name that is newer than the listing is left out, so that a restore finds it new. */
+/* A name that is newer than the listing is left out, so that a restore finds it new. But a folder
+ * of an overlay is born again when the start first writes below it. */
 static void add_listed_names(const struct start_list *list, const struct lookup *folder,
                              unsigned facts, json_t *entry)
 {
@@ -103,7 +104,8 @@ static void add_listed_names(const struct start_list *list, const struct lookup 
         const struct lookup *lookup = lookups_find(list->lookups, path);
 
         if ((lookup && has_use(lookup, LOOKUP_OWN)) ||
-            (!(facts & FACT_OWN) && json_object_get(folder->late_names, name)))
+            (!(facts & FACT_OWN) && json_object_get(folder->late_names, name) &&
+             !(lookup && lookup->touched)))
             continue;
         (void)json_array_append_new(
             path_is_cached(path, read_names_find_facts(list->names, path)) ? allowed : needed,

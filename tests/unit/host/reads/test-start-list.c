@@ -460,6 +460,17 @@ static void a_name_that_is_newer_than_the_listing_is_new(void **state)
     expect_difference(scene, "/plugins/late is new");
 }
 
+static void a_folder_that_an_overlay_has_copied_is_not_new(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/package/part/__pycache__/");
+    start_has_listed_earlier(scene, "/package");
+    lookups_note_change(&scene->record->lookups, call_with(scene, "/package/part/__pycache__"),
+                        LOOKUP_REPLACED);
+    expect_difference(scene, "");
+}
+
 static void only_the_start_may_remove_a_name_before_the_listing_is_recorded(void **state)
 {
     struct scene *scene = *state;
@@ -649,6 +660,7 @@ int main(void)
         SCENE_TEST(only_the_name_of_a_setting_makes_a_folder_a_cache),
         SCENE_TEST(the_source_of_a_hard_link_is_read),
         SCENE_TEST(a_name_that_is_newer_than_the_listing_is_new),
+        SCENE_TEST(a_folder_that_an_overlay_has_copied_is_not_new),
         SCENE_TEST(only_the_start_may_remove_a_name_before_the_listing_is_recorded),
         SCENE_TEST(a_record_without_its_beginning_is_incomplete),
         SCENE_TEST(only_the_libraries_that_the_loader_was_asked_for_count),
