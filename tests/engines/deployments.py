@@ -113,8 +113,8 @@ def cache(chance):
 
 
 def hard_link(chance):
-    return Deployment(python("hard_link", chance.choice(["removed", "kept", "descriptor"])), ["data/adapter"],
-                      ["data/model"], empty_folders=["work"])
+    way = chance.choice(["removed", "kept", "descriptor", "symbolic"])
+    return Deployment(python("hard_link", way), ["data/adapter"], ["data/model"], empty_folders=["work"])
 
 
 def rotation(chance):

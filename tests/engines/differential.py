@@ -133,8 +133,8 @@ class History:
         self.prevent_pause()
         store = self.store.parents[1] / ("writable" if may_save else "read-only") / self.store.name / "snapshots"
         _, created, expected, has_written = self.serve(self.plain, [], paths)
-        line, _, seen, _ = self.serve(self.flagged, [program("src/programs/snapshotctl/snapshotctl"), "--store", store,
-                                                     *self.flag], paths)
+        flag = [program("src/programs/snapshotctl/snapshotctl"), "--store", store, *self.flag]
+        line, _, seen, has_flagged_written = self.serve(self.flagged, flag, paths)
         is_restored, is_saved = line.startswith("restored "), ", and saved " in line
         self.events.append(f"start, GET {' '.join(paths)}: {line}")
         equal(seen, expected, "the answers")
@@ -148,7 +148,7 @@ class History:
             may_skip = created.difference(self.deployment.downloads) and re.search(r"Not saved.*\[file-changed]", line)
             check(is_saved or may_skip or not may_save, "expected a save")
         self.unused_saves = 0 if is_restored else self.unused_saves + is_saved
-        return (is_restored or is_saved) and not has_written
+        return (is_restored or is_saved) and not has_written and not has_flagged_written
 
     def change(self):
         if self.chance.random() < 0.08:

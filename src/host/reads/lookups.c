@@ -212,6 +212,7 @@ struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, c
     CLEANUP(free_ptr) char *reached = text_copy(*path == '/' ? "/" : directory);
     CLEANUP(free_ptr) char *rest = text_copy(path);
     struct lookup *lookup = NULL;
+    bool has_own_link = false; /* which says nothing to the user */
     unsigned links = 0;
 
     for (const char *part = rest; *(part += strspn(part, "/"));) {
@@ -228,6 +229,7 @@ struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, c
             CLEANUP(free_ptr) char *before = rest;
 
             note_link(lookups, lookup);
+            has_own_link |= (lookup->uses & LOOKUP_OWN) != 0;
             part = rest = text_format("%s%s", lookup->target, part);
             if (*rest == '/')
                 memcpy(reached, "/", sizeof "/");
@@ -241,7 +243,7 @@ struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, c
     }
     if (!lookup)
         lookup = add_lookup(lookups, reached);
-    if (lookup && links > 0 && !lookup->opened && !(lookup->uses & LOOKUP_READ))
+    if (lookup && links > 0 && !has_own_link && !lookup->opened && !(lookup->uses & LOOKUP_READ))
         lookup->opened = *path == '/' ? text_copy(path) : path_join(directory, path);
     return lookup;
 }
@@ -478,12 +480,25 @@ void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lo
         lookups_note_status(lookups, lookup->source);
 }
 
+/* The link may be gone again by now, after the start has read through it. */
+void lookups_note_symbolic_link(struct lookups *lookups, struct lookup *link, const char *target)
+{
+    char *copy = text_copy_or_null(target);
+
+    lookups_note_change(lookups, link, LOOKUP_REPLACED);
+    if (!copy)
+        return;
+    free(link->target);
+    link->target = copy;
+    link->mode = S_IFLNK;
+}
+
 /* What the start reads through the new name is the source. */
 void lookups_note_hard_link(struct lookups *lookups, struct lookup *source, struct lookup *link)
 {
     lookups_note_open(lookups, source, O_RDONLY);
     link->source = source;
-    lookups_note_change(lookups, link, LOOKUP_REPLACED);
+    lookups_note_symbolic_link(lookups, link, source->target); /* if the source is one */
 }
 
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags)

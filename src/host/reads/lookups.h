@@ -104,6 +104,7 @@ bool lookups_need_only_existence(const struct lookups *lookups, const struct loo
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags);
 void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use);
 void lookups_note_listing(struct lookups *lookups, struct lookup *lookup);
+void lookups_note_symbolic_link(struct lookups *lookups, struct lookup *link, const char *target);
 void lookups_note_hard_link(struct lookups *lookups, struct lookup *source, struct lookup *link);
 
 /* For a call that gives a file a new time of change but leaves its contents, such as chmod(2). */

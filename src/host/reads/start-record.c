@@ -22,7 +22,7 @@ enum { SERVICES_MAXIMUM = 64, DNS_PORT = 53 };
 /*
  * A task is {"directory": {"path": PATH}, "files": {DESCRIPTOR: [PATH, INODE]}, "process": PID}.
  * Tasks share the two objects where they share them in the kernel. close(2) is not traced, so a
- * descriptor may have become a pipe meanwhile. Between the two events of a hard link, the task also
+ * descriptor may have become a pipe meanwhile. Between the two events of a link, the task also
  * has the path of its "source".
  */
 
@@ -294,6 +294,9 @@ static void note_successful_use(struct lookups *lookups, const struct path_use *
         else
             lookups_note_change(lookups, lookup, LOOKUP_REPLACED);
         break;
+    case TRACE_SYMLINK:
+        lookups_note_symbolic_link(lookups, lookup, source);
+        break;
     case TRACE_REPLACE:
     case TRACE_MAKE_FOLDER:
     case TRACE_BIND:
@@ -481,6 +484,12 @@ static void note_traced_call(struct start_record *record, struct path_use *use, 
     case TRACE_LISTEN:
     case TRACE_CONNECT:
         note_socket_call(record, use);
+        break;
+    case TRACE_SYMLINK:
+        if (use->event->is_second)
+            note_path_use(record, use);
+        else
+            (void)json_object_set_new(use->task, "source", json_string_nocheck(use->path));
         break;
     default:
         note_path_use(record, use);

@@ -53,7 +53,7 @@ const struct traced_call traced_calls[TRACED_CALLS] = {
 
     [SYS_truncate] = {TRACE_REPLACE, TRACE_FOLLOWS, .path = 1},
     [SYS_mknodat] = {TRACE_REPLACE, TRACE_STOPS, .directory = 1, .path = 2},
-    [SYS_symlinkat] = {TRACE_REPLACE, TRACE_STOPS, .directory = 2, .path = 3},
+    [SYS_symlinkat] = {TRACE_SYMLINK, TRACE_STOPS, .path = 1, .new_directory = 2, .new_path = 3},
     [SYS_mkdirat] = {TRACE_MAKE_FOLDER, TRACE_STOPS, .directory = 1, .path = 2},
     [SYS_linkat] = {TRACE_LINK, TRACE_LINK_FLAGS, .directory = 1, .path = 2, .flags = 5,
                     .new_directory = 3, .new_path = 4},
@@ -120,7 +120,7 @@ const struct traced_call traced_calls[TRACED_CALLS] = {
     [SYS_getdents] = {TRACE_LIST, .directory = 1},
     [SYS_creat] = {TRACE_REPLACE, TRACE_FOLLOWS, .path = 1},
     [SYS_mknod] = {TRACE_REPLACE, TRACE_STOPS, .path = 1},
-    [SYS_symlink] = {TRACE_REPLACE, TRACE_STOPS, .path = 2},
+    [SYS_symlink] = {TRACE_SYMLINK, TRACE_STOPS, .path = 1, .new_path = 2},
     [SYS_mkdir] = {TRACE_MAKE_FOLDER, TRACE_STOPS, .path = 1},
     [SYS_link] = {TRACE_LINK, TRACE_STOPS, .path = 1, .new_path = 2},
     [SYS_unlink] = {TRACE_REMOVE, TRACE_STOPS, .path = 1},

@@ -15,6 +15,7 @@ enum trace_action {
     TRACE_REPLACE, /* it makes a new file under that name, or truncates it */
     TRACE_MAKE_FOLDER,
     TRACE_LINK,
+    TRACE_SYMLINK, /* its first path is the target */
     TRACE_REMOVE,
     TRACE_CHANGE_STATUS, /* which gives a file a new time, but leaves its contents */
     TRACE_CHANGE_DIRECTORY,

@@ -137,7 +137,10 @@ def hard_link(way):
         if way == "kept" and os.path.lexists(f"work/{name}"):
             os.unlink(f"work/{name}")
         try:
-            os.link(name if data else f"data/{name}", f"work/{name}", src_dir_fd=data)
+            if way == "symbolic":
+                os.symlink(f"../data/{name}", f"work/{name}")
+            else:
+                os.link(name if data else f"data/{name}", f"work/{name}", src_dir_fd=data)
         except FileNotFoundError:
             return None
         text = read(f"work/{name}")

@@ -433,6 +433,19 @@ static void the_source_of_a_hard_link_is_read(void **state)
     expect_difference(scene, "/data/model has changed");
 }
 
+static void a_link_that_is_gone_again_still_leads_to_what_was_read(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, "/data/model");
+    lookups_note_symbolic_link(&scene->record->lookups, call_with(scene, "/tmp/link"),
+                               "../data/model");
+    start_reads(scene, "/tmp/link");
+    expect_difference(scene, "");
+    put(scene, "/data/model");
+    expect_difference(scene, "/data/model has changed");
+}
+
 /* Returns when the folder has got its last change. */
 static int64_t find_change_time(const struct scene *scene, const char *path)
 {
@@ -659,6 +672,7 @@ int main(void)
         SCENE_TEST(a_cache_may_lack_files_but_have_no_others),
         SCENE_TEST(only_the_name_of_a_setting_makes_a_folder_a_cache),
         SCENE_TEST(the_source_of_a_hard_link_is_read),
+        SCENE_TEST(a_link_that_is_gone_again_still_leads_to_what_was_read),
         SCENE_TEST(a_name_that_is_newer_than_the_listing_is_new),
         SCENE_TEST(a_folder_that_an_overlay_has_copied_is_not_new),
         SCENE_TEST(only_the_start_may_remove_a_name_before_the_listing_is_recorded),
