@@ -281,10 +281,12 @@ json_t *capture_start_record_choose(const struct capture *capture)
     return document;
 }
 
+/* A compiled kernel comes along even if an argument names it. */
 bool capture_start_record_needs_library(const struct capture *capture, const char *real)
 {
     const unsigned facts = capture_start_record_facts(json_object_get(capture->reads.files, real));
-    const struct path_rule rule = path_rule_choose(real, facts & ~(unsigned)FACT_MAPPED);
+    const struct path_rule rule =
+        path_rule_choose(real, facts & ~(unsigned)(FACT_MAPPED | FACT_NAMED));
 
     return facts & FACT_MAPPED && !(facts & FACT_OWN) && rule.demand != DEMAND_NOTHING &&
            !rule.may_be_missing && !text_ends_with(real, "/" PART_GPU_LIBRARY);
