@@ -194,7 +194,7 @@ def test_without_apt(directory):
         os.symlink(shutil.which(name), f"{directory}/{name}")
     done = run(SOURCE / "tools/build", f"{directory}/build", env={"PATH": directory})
     equal(done.returncode, 1)
-    contains(done.stderr, "dnf install gcc meson ", " libseccomp-devel ", " libseccomp-dev ")
+    contains(done.stderr, "dnf install gcc clang meson ", " libseccomp-devel ", " libseccomp-dev ")
 
 
 def test_templates():
