@@ -75,19 +75,14 @@ char *file_findings_join(json_t *findings, size_t bytes)
     return left ? text_format("%s; and %zu more", text.data, left) : text_copy(text.data);
 }
 
-char *file_findings_format(json_t *findings, size_t bytes)
-{
-    CLEANUP(free_ptr) char *text = file_findings_join(findings, bytes);
-    const size_t count = json_object_size(findings);
-
-    return count > 1 ? text_format("%zu files differ: %s", count, text) : STEAL_PTR(text);
-}
-
 char *file_table_format(const struct file_table *table, enum file_effect effect, size_t bytes)
 {
     json_auto_t *findings = json_object();
+    CLEANUP(free_ptr) char *text = NULL;
 
     file_table_collect(table, effect, findings);
-    return effect == EFFECT_NOTE_SAMPLED ? file_findings_join(findings, bytes)
-                                         : file_findings_format(findings, bytes);
+    text = file_findings_join(findings, bytes);
+    if (effect == EFFECT_NOTE_SAMPLED || json_object_size(findings) <= 1)
+        return STEAL_PTR(text);
+    return text_format("%zu files differ: %s", json_object_size(findings), text);
 }

@@ -46,7 +46,7 @@ enum file_effect {
 enum file_difference {
     DIFFERENCE_NONE,
     DIFFERENCE_MISSING,
-    DIFFERENCE_DOUBTFUL, /* what was compared is the same, but its times hint at a change */
+    DIFFERENCE_DOUBTFUL, /* no other bytes were found, but its times hint at a change */
     DIFFERENCE_CHANGED,
     DIFFERENCE_UNREADABLE,
 };
@@ -93,10 +93,10 @@ void file_row_note(struct file_row *row, const char *path, enum file_difference 
 /* Adds the findings of all rows with this effect to an object. */
 void file_table_collect(const struct file_table *table, enum file_effect effect, json_t *findings);
 
-/* Return the sentences of such an object in about `bytes` at most, or NULL if it is empty. The
- * second one begins with their number, because a message may be cut. The caller frees them. */
+/* Returns the sentences of such an object in about `bytes` at most, or NULL if it is empty. The
+ * caller frees them. */
 char *file_findings_join(json_t *findings, size_t bytes);
-char *file_findings_format(json_t *findings, size_t bytes);
 
-/* Formats the findings of all rows with this effect. */
+/* The same for all rows with this effect. Several differences follow their number, because a
+ * message may be cut. */
 char *file_table_format(const struct file_table *table, enum file_effect effect, size_t bytes);

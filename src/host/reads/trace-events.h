@@ -40,7 +40,7 @@ enum trace_links {
     TRACE_OPEN_HOW,   /* the same in memory; the event has them in the place of their address */
 };
 
-/* Arguments are counted from 1, and 0 means that there is none. Without a path, or with an empty
+/* Arguments are counted from 1, and 0 stands for a missing one. Without a path, or with an empty
  * one, the call is about the descriptor `directory`. */
 struct traced_call {
     uint8_t action; /* enum trace_action */

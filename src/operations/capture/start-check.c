@@ -7,6 +7,7 @@
 #include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
+#include "base/protocol/vocabulary.h"
 #include "host/compare/folders.h"
 #include "host/compare/machine-names.h"
 #include "host/compare/read-list.h"
@@ -59,7 +60,7 @@ static int check_open_databases(const struct capture *capture, struct error *err
 
 static const char *name_way_to_allow(const struct capture *capture)
 {
-    return capture->source.container ? "the annotation nvidia.com/snapshot-may-differ"
+    return capture->source.container ? "the annotation " ANNOTATION_MAY_DIFFER
                                      : "`mayDiffer` in a profile";
 }
 

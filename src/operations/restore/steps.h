@@ -110,11 +110,11 @@ struct restore {
     char *logs_path;     /* path of `logs`; NULL: not created yet */
     pid_t helpers_after; /* ids of CRIU and its helpers must be above this one */
     struct restore_present_files present;
-    bool has_private_files;        /* `present.root` is in another mount namespace */
-    bool any_files, append_output; /* as in the request */
-    char **directories;            /* those that CRIU will leave behind (host/state/remap.h) */
-    pid_t target_pid;    /* a process of the container that gets the copy; 0: there is none */
-    pid_t namespace_pid; /* a process in the pid namespace of the restored; 0: ours */
+    bool has_private_files;            /* `present.root` is in another mount namespace */
+    bool any_files, append_output;     /* as in the request */
+    char **directories;                /* those that CRIU will leave behind (host/state/remap.h) */
+    pid_t target_pid;                  /* a process of the container that gets the copy, or 0 */
+    pid_t namespace_pid;               /* a process in the pid namespace of the restored; 0: ours */
     const struct credentials *creator; /* whose rights apply to their state; NULL: ours */
     struct kept_files kept;            /* files that were created for the processes */
     json_t *aliases;    /* of compiled kernels (host/state/compiled-kernels.h), or NULL */

@@ -143,7 +143,7 @@ static void expect_findings(const struct scene *scene, const json_t *document, c
         fail_msg("expected '%s', seen '%s'", expected, findings->refused);
 }
 
-/* The first call ends the start. `expected`: one of the differences, or "" if there is none. */
+/* The first call ends the start. `expected`: one of the differences, or "" if nothing differs. */
 static void expect_difference(struct scene *scene, const char *expected)
 {
     json_auto_t *document = NULL;
