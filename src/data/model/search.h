@@ -3,6 +3,12 @@
  * Finds the pages of bulk data that model files have, too. The first pass looks up each page in an
  * index (data/model/search-index.h). A page that is found is a seed: it says where the rest of its
  * tensor would be. The second pass compares the pages around seeds with the files.
+ *
+ * Tensors are found at multiples of 8 bytes. If an engine keeps one in slices, the first pages of a
+ * slice may be stored. Of two files with the same tensor, only one is used for it. By its source,
+ * vLLM 0.36 cuts two kinds of layer within rows for tensor parallelism, interleaves or slices
+ * experts, quantizes fused FP8 layers again if each tensor has one scale, and converts FP8 in
+ * blocks, AWQ, GPTQ and MXFP4.
  */
 #pragma once
 

@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pages that processes share since a fork(2). Private to src/host/memory. */
+/*
+ * Pages that processes share since a fork(2). Private to src/host/memory.
+ *
+ * A restore keeps that sharing only in anonymous mappings of at least 1 MiB that are not
+ * executable, and only with CAP_SYS_ADMIN. Each mapping shares pages with one group of processes.
+ * Its other pages, locked memory and pages in swap are restored once for each process.
+ */
 #pragma once
 
 #include "base/proc/pagemap.h"

@@ -7,6 +7,19 @@
  * So CRIU saves only those pages of code that the program has changed itself. A copy gets all
  * others from their files, and the kernel adds the probes that exist then. The source is only read.
  * CRIU does not see the mappings that the kernel has added (host/criu/inside/memory/uprobes.h).
+ *
+ * These cases remain:
+ * - A probed return is found by its address on a thread's stack. Before Linux 6.11, an address that
+ *   is left from an earlier call also causes the refusal. The stack of a coroutine that does not
+ *   run is not searched, so a copy ends if such a coroutine returns through a probe.
+ * - In code that has been writable, a probe for one process that has not fired looks like the
+ *   program's own breakpoint. It is saved, with a warning.
+ * - A breakpoint that a program has written through /proc/self/mem is taken for a probe, if nothing
+ *   else has changed in its page.
+ * - The copy of a process that has forked without exec may not be probed until the monitor sets its
+ *   probes again.
+ * - The semaphore of a static probe (USDT) stays raised, so a copy prepares its arguments even if
+ *   no monitor reads them.
  */
 #pragma once
 

@@ -2,6 +2,9 @@
 /*
  * The paths that a start has used, each with what it was then. They are looked at a moment after
  * the start has used them, so the times of a file have to show that it has not changed in between.
+ *
+ * Two changes escape that: a file that is swapped for an older one just as the start opens it, and,
+ * on a file server, a change in a folder just after the start has listed it.
  */
 #pragma once
 

@@ -2,6 +2,9 @@
 /*
  * The files that a workload has read, each with a fingerprint (data/model/fingerprint.h) of what it
  * was then. Only the recorder (recorder.h) has such a record.
+ *
+ * The record is incomplete if more than 16,384 events wait for the recorder. On a file server, a
+ * file that is newer than the workload is taken for one that it has written.
  */
 #pragma once
 

@@ -3,6 +3,9 @@
  * What a start needs of the temporary folders, which it shares with all other programs. nvcc lists
  * such a folder only to remove its own files, so the names in it count only if the start has found
  * something by that listing. And a reboot removes folders there that the start would create again.
+ *
+ * So if it has used a.conf there, all *.conf count, but the first file of a kind is not noticed.
+ * Neither are files that others put into a temporary folder that the start has created.
  */
 #pragma once
 

@@ -7,6 +7,10 @@
  * The table has a fixed size, and a new entry replaces an old one. Each entry has its own check
  * value. So operations use the table at the same time without a lock, and a damaged entry only
  * means that a file is read again.
+ *
+ * A write through a mapping may leave the times as they are, and is then missed. The checksum is
+ * not cryptographic. A container that restores itself keeps the table in its store, if it can write
+ * there.
  */
 #pragma once
 

@@ -13,6 +13,20 @@
  * Log files that are opened for appending are meant to grow, and are not compared, unless they are
  * also read. Neither are the statistics of a JVM in /tmp/hsperfdata_USER. Other temporary files
  * that are only mapped for writing mostly have the same purpose, so their changes only give a note.
+ *
+ * Only the size and the time are compared of these files, which have no checksum:
+ * - with a source that continues, files above 4 MiB that it changes before the checkpoint is
+ *   complete, and those that it has mapped for writing, beyond 256 MiB in all;
+ * - files that the processes only write to, unless they own them or all users may read them;
+ * - large files in snapshots of releases before 0.3.0.
+ *
+ * A sampled file also needs its former time, unless it is only read and was replaced by a new copy.
+ * Of a log that is also read, the last MiB before its former end is compared. A missing log that
+ * was too large for the snapshot is created empty.
+ *
+ * Files of a pod that are only read may differ with a note, at the same size: those of up to 1 MiB
+ * that are not mapped, or are in a Secret, a ConfigMap, /etc or /run/secrets, and libraries that
+ * are mounted one by one or belong to NVIDIA's driver.
  */
 #pragma once
 

@@ -3,6 +3,10 @@
  * The processors and the limits of control groups that a tree has. A snapshot can't bring them
  * along. But programs size their pools of threads and their caches by them when they start, so a
  * restore reports differences. The member "resources" of a manifest has those of the source.
+ *
+ * The limits of all controllers and parent groups are compared, but not weights such as cpu.weight.
+ * Values from 10,000 on may differ by 1 %. Rules for devices are compared only outside containers,
+ * and only with cgroup v1.
  */
 #pragma once
 

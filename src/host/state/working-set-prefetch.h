@@ -3,6 +3,9 @@
  * Reads a working set (working-set.h) into the page cache, in a leaf process. Nobody waits for it,
  * and a restore works without it. It reads nothing that is cached, and fills at most half of the
  * memory that is available.
+ *
+ * The largest files are cut short first. It is not used for processes that get their former ids on
+ * the machine, because its threads could take these ids.
  */
 #pragma once
 

@@ -2,6 +2,19 @@
 /*
  * A capture saves a running process tree as a published snapshot. If anything fails before the
  * snapshot is published, the source continues as if nothing had happened.
+ *
+ * Known faults:
+ * - The guards that repair a source after CRIU was killed may fail for 32-bit programs and on other
+ *   processors than x86-64, and don't run while a debugger traces CRIU.
+ * - A process without the GPU library is lost if others take its GPU memory just after the check
+ *   that it is free, or if NVML does not report who uses the GPU. With the library, that is not
+ *   checked. A snapshot of a source that was to continue is completed all the same.
+ * - In a pseudo-terminal, a quoted newline or Ctrl-D in unread input ends its line afterwards. If
+ *   CRIU is killed while it reads that input, the data and the terminal's settings may be lost, and
+ *   its descriptors stay non-blocking.
+ * - CRIU can die if another process keeps stopping and continuing the source, as cpulimit(1) does.
+ *   If a thread calls execve(2) during the freeze, it can hang until the time limit.
+ * - With a store under fsfreeze(8), the command ignores its time limit and SIGTERM.
  */
 #pragma once
 

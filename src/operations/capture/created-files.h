@@ -4,6 +4,8 @@
  * (host/workload/own-files.h), and files that it has mapped, such as compiled kernels in a cache.
  * They are found twice: for preflight, and when the tree is frozen. Containers save them with their
  * other changes, except for compiled kernels on volumes. Private to src/operations/capture.
+ *
+ * On a subvolume of btrfs, temporary files are found only if its device can be seen.
  */
 #pragma once
 

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells whether a model file was replaced after its engine may have read it. Only times show that,
- * and a wrong "yes" for each pod would keep all of them from being restored. */
+/*
+ * Tells whether a model file was replaced after its engine may have read it. Only times show that,
+ * and a wrong "yes" for each pod would keep all of them from being restored.
+ *
+ * This is for an engine without a record of its reads, or one that has read none of the weights at
+ * the model's path. A file counts as replaced if it, a folder or a link was put there after the
+ * engine had started. The start of a server without threads can't be told from that of its script,
+ * so it only gets a note. A Hugging Face cache is exempt, because an engine downloads into it by
+ * itself.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether a restore gets the weights sooner from the model's files or from the object store. */
+/*
+ * Whether a restore gets the weights sooner from the model's files or from the object store.
+ *
+ * The store is measured only if reading the model would take more than three seconds. Weights in a
+ * container's image are stored without a measurement, because the next node may stream the image.
+ */
 #pragma once
 
 #include "base/basic/error.h"

@@ -3,7 +3,17 @@
  * Finds every known reason why a snapshot could fail, and changes nothing: it only reads /proc and
  * socket tables. Each finding has a code of the catalogue, which explains the cause and the cure,
  * and a message with details. A refusal is something that CRIU or the NVIDIA driver really can't
- * save or restore; docs/reference/state.md says how each one was tried.
+ * save or restore; tests/root/preflight.py tries the refusals against CRIU alone.
+ *
+ * To be saved, a process needs room within its limits for 4 more descriptors, 16 more mappings and
+ * about 2 MiB of address space. Guard pages, ping sockets and a local connection whose other end is
+ * closed are accepted. A source that continues may write to and lock the files of which each copy
+ * gets its own: those in its private /dev/shm, its temporary files, and those in a container's root
+ * file system, tmpfs or emptyDir.
+ *
+ * Landlock, keyrings, the dispatch of system calls, protected memory, connections and devices in
+ * unread messages, the order of unix sockets, a divided session, most socket options and the probes
+ * of running threads can be examined only after the freeze.
  */
 #pragma once
 

@@ -4,6 +4,9 @@
  * has changed and left behind. They are moved into a new directory beside them, and the restore
  * then creates the saved ones. Logs that have only grown stay, and so does what was changed after
  * that workload had ended. Private to src/operations/restore.
+ *
+ * That needs the record of the earlier run on this machine. New files stay, too, unless open data
+ * files were moved out of their directory.
  */
 #pragma once
 

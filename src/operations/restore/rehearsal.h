@@ -5,6 +5,8 @@
  * container, below overlays that keep all changes in memory. The network has the same addresses,
  * but no connection. So the restore needs no special rules, and can't disturb the source, which
  * still exists.
+ *
+ * Limits of a user, such as that of inotify watches, have to cover both the source and the copy.
  */
 #pragma once
 

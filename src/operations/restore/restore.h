@@ -2,6 +2,15 @@
 /*
  * A restore starts the processes of a published snapshot again. Either all of them run at the end,
  * or none exists.
+ *
+ * Known faults:
+ * - A child loses its locks (mlock) on inherited memory, if it may no longer lock so much.
+ * - mremap(2) can fail with EFAULT for memory that was in several mappings at the checkpoint, and
+ *   has been joined since.
+ * - A mapping that has grown beyond the machine's memory can't be restored.
+ * - A restore can fail if several processes have created hundreds of pseudo-terminals.
+ * - In a container without capabilities, open deleted files of other users belong to the
+ *   container's user afterwards.
  */
 #pragma once
 

@@ -4,6 +4,13 @@
  * (host/workload/own-files.h). While no other workload uses them, they are the files of the
  * machine, where other programs reach them. Otherwise they are private
  * (host/workload/private-view.h). Private to src/operations/restore.
+ *
+ * In a directory with private files, new entries of other programs appear after a moment, and an
+ * open log is shared. Files that the source or the first copy has created after the checkpoint are
+ * hidden only if that workload still runs, has the same state directory, and was there first. A
+ * copy can't be saved while it has another program's file open that was removed. If it has other
+ * files open for writing, a lock among its temporary files still excludes a second copy, because
+ * the lock may guard these files.
  */
 #pragma once
 

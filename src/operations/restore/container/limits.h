@@ -4,6 +4,8 @@
  * priorities, and protection when memory runs out. A snapshot from another machine may have higher
  * values than the target for good reasons. So they don't make the restore fail, but are lowered to
  * those of the target.
+ *
+ * A soft limit is lowered only as far as its hard limit requires.
  */
 #pragma once
 
