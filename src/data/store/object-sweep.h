@@ -4,6 +4,9 @@
  * and name them in a tag only later. So a sweep announces itself with a tag, and does nothing if it
  * then finds a live upload. A writer that begins afterwards finds the sweep's tag, waits for its
  * end and checks its objects again (data/store/object-reservation.h).
+ *
+ * An object that a rule of the server keeps, such as an Azure blob with snapshots, is only a note.
+ * If the credentials may not delete one, the others are removed before the sweep fails.
  */
 #pragma once
 

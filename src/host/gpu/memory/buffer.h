@@ -3,6 +3,9 @@
  * Device memory of the worker, to which it moves data before it writes them to the snapshot. A copy
  * within a GPU is much faster than the bus, so a source that continues does not have to
  * wait for these data. For leaf processes only.
+ *
+ * It does not help with a store in memory: on an H200, a process with 32 GiB stood still for 0.88 s
+ * with a buffer of 16 GiB and 0.85 s without it (`tests/gpu/run.py memory`, one run).
  */
 #pragma once
 

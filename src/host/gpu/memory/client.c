@@ -203,7 +203,7 @@ static int explain_reply(const struct gpumem_client *client, enum gpumem_step st
 
 /* The process may have no descriptor left for a request. To pass memory on, it needs many for a
  * moment. Its limit also applies to all descriptors that its user has in sockets, and to those of
- * each piece of memory. So the limit is raised meanwhile. */
+ * each piece of memory. So the limit is raised meanwhile, and stays so if Stasis is killed. */
 struct descriptor_limit {
     struct rlimit before, raised;
 };

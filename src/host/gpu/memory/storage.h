@@ -8,6 +8,8 @@
  * Only the worker can complete it. If the worker is killed in that time, the process loses its
  * memory. So the worker prepares everything before, and only copies in that time. If the snapshot
  * can't take the bytes, it keeps them in host memory, completes the operation, and puts them back.
+ *
+ * Processes are copied one after the other.
  */
 #pragma once
 

@@ -5,6 +5,9 @@
  * memory is away, each is replaced by a small file that tells how to get the memory. The number
  * stays in use, because another thread could get it otherwise.
  *
+ * An exported descriptor is assumed to have left the workload unless one of its processes has
+ * imported it. A duplicate of it, or one that waits in a socket, keeps the old memory.
+ *
  * Call all functions but the last with the lock of memory.h held.
  */
 #pragma once

@@ -4,6 +4,19 @@
  * virtual memory management. The pools stay the driver's, with their settings and their small
  * allocations. Each large one is a mapping of memory.h, which is kept for reuse when it is freed.
  *
+ * The driver still makes allocations during a stream capture, for another context or GPU, from
+ * pools with special properties, and from more than 128 pools. A program can notice this:
+ *
+ * - A block is rounded up to 2 MiB, and reused only if it is at most an eighth too large.
+ * - Freed blocks stay until the release threshold, a trim, a checkpoint or a lack of memory
+ *   releases them. On a full GPU, only cudaMalloc, cudaMallocAsync and cuMemCreate get this memory,
+ *   and not during a stream capture.
+ * - A high watermark is the sum of the library's and the driver's. Of the settings for reuse, only
+ *   internal dependencies count.
+ * - Other GPUs keep their access when cudaMemPoolSetAccess withdraws it, and also get it by
+ *   cudaDeviceEnablePeerAccess.
+ * - In a forked child, which can't use CUDA, cuMemFree of such memory reports no error.
+ *
  * Call all functions but pools_handle() without the memory lock.
  */
 #pragma once

@@ -427,7 +427,8 @@ __attribute__((constructor)) static void replace_at_start(void)
      * Without them it uses /dev/shm, which can. No other thread exists yet. */
     (void)setenv("NCCL_CUMEM_HOST_ENABLE", "0", 0);
     /* NCCL would share the buffers of a CUDA graph as the virtual memory that our allocations are.
-     * Others have seen ranks hang with that on libcuda 615. Without it, NCCL copies the data. */
+     * The project warmctl reports that ranks hang with that on libcuda 615, which has not been
+     * tried here. Without it, NCCL copies the data. */
     (void)setenv("NCCL_GRAPH_REGISTER", "0", 0);
     find_real_dlsym();
     replace_in_new_objects();

@@ -4,6 +4,11 @@
  * of the driver's functions by dlsym(3), by cuGetProcAddress, or because it is linked with the
  * driver. In the last case they are in the relocation tables of the program and its libraries,
  * where they are replaced.
+ *
+ * A plugin that is linked with the driver still has the driver's functions in its constructor, and
+ * until the next dlsym(3) or checkpoint if it is loaded by a name without a directory. So long, it
+ * can't free large memory of others. Without a dlsym(3), a function that it binds lazily and first
+ * calls during a checkpoint does not wait at the gate.
  */
 #pragma once
 

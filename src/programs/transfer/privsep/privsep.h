@@ -4,6 +4,15 @@
  * (isolation.h). A second one, the monitor, reads the files of credentials, runs the programs that
  * give some, and resolves names. It does not trust the first, which names settings and never a path
  * or a command.
+ *
+ * The monitor answers only for the store of the operation. For S3 and ECR, it gives the token files
+ * of AWS_*, the selected profile and those of its source_profile, but no profile's credentials if
+ * AWS_ACCESS_KEY_ID is set. For Azure and ACR, it gives the token in AZURE_FEDERATED_TOKEN_FILE.
+ * For a registry, it gives the logins for the store's repository, there and at its mirrors.
+ *
+ * It runs helpers as the user. It resolves names and finds the certificate authorities in children,
+ * which run as nobody if it is root. They need the machine's files and NSS modules, so they have
+ * neither an empty root nor a filter.
  */
 #pragma once
 
