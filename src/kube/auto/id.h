@@ -3,6 +3,12 @@
  * The id of the snapshots of a pod with LABEL_AUTO: one digest for its template, and one for its
  * class of node (docs/reference/label.md). Pure functions. A change of what they digest makes all
  * such pods start cold once after an upgrade.
+ *
+ * Both digests come from the pod's specification and the node alone, because the container does not
+ * exist yet. The first covers the template as it is written, without the variables that may differ.
+ * It also covers devices, security contexts, terminal, service account, runtime class, shared
+ * namespaces, and the annotations for engine, profile, model and reconnecting. The second covers
+ * the processor and the page size, and GPUs and driver only if the container may get a GPU.
  */
 #pragma once
 
@@ -53,6 +59,8 @@ struct auto_report auto_identify(const struct auto_template *template,
                                  const struct node_class *node_class);
 
 /* The same with the second id of the container, which only those with as many processors share. It
- * gets that after the answer AUTO_OTHER_ID. */
+ * gets that after the answer AUTO_OTHER_ID. The first id is for the number of its first pod. When
+ * that object has been removed, the next pod takes the first id, and is saved once more. The
+ * processors that a kubelet reserves for other pods are not subtracted. */
 struct auto_report auto_identify_by_processors(const struct auto_template *template,
                                                const struct node_class *node_class);

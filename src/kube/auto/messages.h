@@ -4,6 +4,15 @@
  * (docs/reference/protocol.md). The agent asks, the operator answers once for each `serial`, and
  * the agent reports the result. Both messages have the uid of their pod, so those that were copied
  * to another pod don't count.
+ *
+ *   report: {"state":"waiting","serial":1,"uid":"...","container":"...",
+ *            "id":"auto-2b66525e6a18-81a13ba2","nodeClass":"H200, driver 580.95.05, x86-64-v4"}
+ *   answer: {"action":"restore","serial":1,"uid":"...","version":3}
+ *
+ * JSON has the members below in camel case, and the names of states and actions as in "not-saved".
+ * A container asks again if its version is outdated, and starts cold after three such versions. A
+ * source has one attempt, and is never killed. Each attempt gets a higher version than all before,
+ * also if the store has lost them, until the AutoSnapshot is deleted while it has no pod.
  */
 #pragma once
 

@@ -112,7 +112,8 @@ static void close_port_of_recipe(struct operation *operation, const json_t *reci
         sidecars->port = port;
 }
 
-/* A script may start the engine later, and with another port. Returns the recipe, or NULL. */
+/* A script may start the engine later, and with another port. If the engine listens there before
+ * the next look, a second later, sidecars can reach it. Returns the recipe, or NULL. */
 static json_t *follow_source_port(struct operation *operation, const struct hooks_options *options)
 {
     struct sidecars *sidecars = operation->sidecars;

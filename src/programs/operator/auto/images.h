@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Leads a pod to the AutoSnapshot of its image (kube/auto/image.h). The objects with the same first
- * id are a "family". Pure functions.
+ * id are a "family". Pods that allow another image, and those of an agent of 0.6.0, use only the
+ * first. Before its container runs, a pod prefetches the `latest`. Pure functions.
  */
 #pragma once
 

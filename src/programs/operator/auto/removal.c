@@ -84,7 +84,8 @@ static bool owner_is_current(struct plan *plan, const struct auto_owner *owner)
     if (!text_equal(owner->kind, "StatefulSet") || !*owner->revision)
         return true;
     set = lookup_owner(plan, &owning_stateful_sets, owner->name, owner->uid);
-    /* During a partitioned update, both templates make pods. */
+    /* During a partitioned update, both templates make pods. A restart makes a new revision, so a
+     * StatefulSet that is restarted with zero replicas counts as changed. */
     return text_equal(kube_text(set, "status", "updateRevision"), owner->revision) ||
            text_equal(kube_text(set, "status", "currentRevision"), owner->revision);
 }
