@@ -56,7 +56,7 @@ def test_doctor_knows_advisories():
             trials.write_text(json.dumps(dict.fromkeys(versions, version)))
             named = codes(STASIS_CRIU=path)
             equal([code in named for code in ("criu-works", "criu-advisory", "criu-untested")],
-                  [True, warned, version != 40201])
+                  [True, warned, version not in (40101, 40201)])
         # A version that is not tested is used only if it is named.
         if "STASIS_CRIU" not in os.environ:
             found = codes()

@@ -111,7 +111,9 @@ def test_criu_calls_what_the_library_replaces():
            if re.sub(r"^__|(64)?(_2|_chk)?$", "", name) in stems}, set(), "other names")
 
 
-def test_the_pinned_version_is_tested():
-    major, minor, patch = map(int, run(SOURCE / "tools/fetch-criu", "--key").stdout.split("-")[0].split("."))
+@pytest.mark.parametrize("variable", ["version", "stable_version"])
+def test_the_fetched_versions_are_tested(variable):
+    version = re.search(rf"(?m)^{variable}=(.*)", (SOURCE / "tools/fetch-criu").read_text())[1]
+    major, minor, patch = map(int, version.split("."))
     table = re.search(r"tested_versions\[\] = \{(.*?)\}", (SOURCE / "src/host/criu/find.c").read_text())[1]
     assert str(major * 10000 + minor * 100 + patch) in table.split(", ")

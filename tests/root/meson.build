@@ -49,6 +49,7 @@ suites += {
 }
 if host_machine.cpu_family() == 'x86_64'
   suite_programs += [amx_stand_in,
+    executable('sequence-workload', 'sequence-workload.c', dependencies: threads, override_options: uninstrumented),
     executable('uprobes-workload', 'uprobes-workload.c', override_options: uninstrumented)]
   suites += {'root/amx': {'long': true}, 'root/uprobes': {'long': true}}
 endif

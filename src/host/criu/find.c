@@ -26,9 +26,9 @@
 
 enum { TRIALS_MAXIMUM = 1 << 16 };
 
-/* The versions with which all tests have passed. docs/internals/architecture.md says how to add
- * one. */
-static const unsigned tested_versions[] = {40201};
+/* The versions with which the tests have passed, the newest first. docs/internals/architecture.md
+ * says how to add one. */
+static const unsigned tested_versions[] = {40201, 40101};
 
 bool criu_version_is_tested(unsigned version)
 {
@@ -225,14 +225,25 @@ static int try_installation(struct search *search, char *path, bool private_copy
 static int try_installations(struct search *search, const char *chosen,
                              struct criu_installation *ret_installation)
 {
+    CLEANUP(criu_installation_done) struct criu_installation in_path = {0}, own = {0};
+    struct criu_installation *newest;
+    int r = 0;
+
     if (search->chosen)
         return try_installation(search, text_copy(chosen), true, ret_installation);
     if (bundle_directory())
         return try_installation(search, text_format("%s/criu/criu", bundle_directory()), true,
                                 ret_installation);
-    if (try_installation(search, find_in_path(), false, ret_installation) == 0)
-        return 0;
-    return try_installation(search, text_copy(STASIS_CRIU_PREFIX "/criu"), true, ret_installation);
+    /* An older CRIU in PATH would refuse the snapshots that the private copy has taken. */
+    (void)try_installation(search, find_in_path(), false, &in_path);
+    if (in_path.version != tested_versions[0])
+        r = try_installation(search, text_copy(STASIS_CRIU_PREFIX "/criu"), true, &own);
+    newest = own.version > in_path.version ? &own : &in_path;
+    if (!newest->path)
+        return r;
+    *ret_installation = *newest;
+    *newest = (struct criu_installation){0};
+    return 0;
 }
 
 int criu_find(struct criu_installation *ret_installation, struct error *error)

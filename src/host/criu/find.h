@@ -24,10 +24,10 @@ struct criu_installation {
 enum { CRIU_ADVISED_VERSION = 40201 };
 
 /*
- * Returns the first candidate that passes: $STASIS_CRIU (then no other is tried), `criu` in PATH,
- * the private copy that `snapshotctl setup` installs. A program of a bundle takes the bundle's CRIU
- * instead of the last two. Only the first may have a version that is not tested.
- * The caller releases it with criu_installation_done(). Errors: "not-root",
+ * Returns a candidate that passes: $STASIS_CRIU (then no other is tried), or else the newer of
+ * `criu` in PATH and the private copy that `snapshotctl setup` installs. A program of a bundle
+ * takes the bundle's CRIU instead of the last two. Only the first may have a version that is not
+ * tested. The caller releases it with criu_installation_done(). Errors: "not-root",
  * "installation-broken", "criu-missing", "criu-unusable", "criu-untested" (the last two messages
  * say why each candidate was not taken).
  */

@@ -47,6 +47,7 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .supervisor = source->workload ? source->workload->supervisor : 0,
         .lasting_only = capture->before_hooks,
         .leave_running = request->leave_running,
+        .criu_version = capture->criu.version,
         .tcp = request->tcp,
         .skip_in_flight = request->skip_in_flight,
         .hub_port = find_hub_port(capture),

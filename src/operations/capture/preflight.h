@@ -44,6 +44,7 @@ struct preflight_request {
     pid_t supervisor;  /* reads the output of a restored workload; 0: none */
     bool lasting_only; /* only what the tree can't change itself, as its hooks might */
     bool leave_running;
+    unsigned criu_version; /* as in host/criu/find.h; 0: unknown */
     enum tcp_policy tcp;
     bool skip_in_flight;     /* connections that the tree has not accepted yet are dropped */
     uint16_t hub_port;       /* host/engine/hub-port.h; 0: the tree runs no engine */

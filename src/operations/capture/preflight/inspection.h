@@ -105,6 +105,7 @@ void check_processes(struct inspection *inspection);
 void check_threads(struct inspection *inspection);
 void check_writes(struct inspection *inspection);
 void check_uprobes(struct inspection *inspection);
+void check_guard_pages(struct inspection *inspection);
 void check_counts(struct inspection *inspection);
 void check_limits(struct inspection *inspection);
 void check_container_end(struct inspection *inspection);

@@ -13,6 +13,7 @@ static void (*const checks[])(struct inspection *inspection) = {
     check_socket_files, check_mounts,          check_queues,       check_container_end,
     check_resources,    check_container_files, check_writes,       check_labels,
     check_user_mapping, check_counts,          check_uprobes,      check_memory,
+    check_guard_pages,
 };
 
 static void (*const lasting_checks[])(struct inspection *inspection) = {

@@ -17,6 +17,7 @@
 
 #include "host/criu/inside/confine/deferred-state.h"
 #include "host/criu/inside/confine/injected.h"
+#include "host/criu/inside/confine/sequences.h"
 #include "host/criu/inside/core/hooks.h"
 #include "host/criu/inside/core/inside.h"
 #include "host/criu/inside/guard/breakpoints.h"
@@ -115,6 +116,8 @@ EXPORTED long ptrace(enum __ptrace_request request, ...)
     data = va_arg(list, void *);
     va_end(list);
     r = finish_restored_threads(request, thread);
+    if (r == 0)
+        r = sequences_before_request(request, thread);
     if (r == 0)
         r = amx_before_request(request, thread);
     if (r == 0)

@@ -185,10 +185,22 @@ EXPORTED long syscall(long number, ...)
     return -1;
 }
 
+/* From Linux 6.16 on, only the families of sockets that can pass credentials have the options for
+ * that. CRIU 4.1 reads them of each socket, and sets them only if they were on. */
+static bool lacks_credentials_option(int level, int option, int number)
+{
+    return number == EOPNOTSUPP && level == SOL_SOCKET &&
+           (option == SO_PASSCRED || option == SO_PASSSEC);
+}
+
 EXPORTED int getsockopt(int fd, int level, int option, void *value, socklen_t *length)
 {
     int r = mptcp_get_option(fd, level, option, value, length);
 
+    if (r < 0 && lacks_credentials_option(level, option, errno)) {
+        memset(value, 0, *length);
+        return 0;
+    }
     if (r < 0 || !freebind_is_option(level, option))
         return r;
     r = freebind_save(fd, value);
