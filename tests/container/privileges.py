@@ -3,7 +3,7 @@
 """What snapshotctl needs of a machine to save a container and to bring it back: measured.
 
 Run by hand, as root, a few minutes: `sudo python3 tests/container/privileges.py [--build DIR]`. It
-prints the tables of docs/reference/security.md.
+prints the results behind docs/reference/security.md.
 
 Each Linux capability in turn is taken away (from the bounding set, so that nobody gets it back) and
 a container is saved, and one restored into; then all at once that made no difference. The same
