@@ -1,14 +1,5 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Draws the chart of the README from recorded results.
-
-  bench/chart.py [RESULTS] >docs/headline.svg
-
-RESULTS is a file like bench/headline.json, the default. All bars have the same linear scale.
-"""
-import argparse
-import json
-import pathlib
+"""Draws the chart of the README, from records like bench/h200.json. All bars have the same linear scale."""
 from typing import Any
 from xml.sax.saxutils import escape
 
@@ -69,19 +60,3 @@ def draw(records: list[dict[str, Any]]) -> str:
         f'<rect x="0.5" y="0.5" width="{WIDTH - 1}" height="{height - 1}" rx="6"'
         f' fill="{BACKGROUND}" stroke="{BORDER}"/>',
         *parts, "</svg>"])
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("results", nargs="?", type=pathlib.Path, metavar="RESULTS",
-                        default=pathlib.Path(__file__).with_name("headline.json"))
-    path = parser.parse_args().results
-    try:
-        print(draw(json.loads(path.read_text())))
-    except (OSError, ValueError, KeyError, TypeError, ZeroDivisionError) as error:
-        parser.exit(1, f"chart.py: can't draw {path}: {error!r}\n")
-
-
-if __name__ == "__main__":
-    main()

@@ -15,6 +15,7 @@ from engine_machine import PORT, QUESTION, START_SECONDS, Bench, await_engine
 from harness import stores
 
 WAYS = {"plain": "", "first": ", and saved ", "second": "snapshotctl: restored "}
+LOG = "errors"
 
 
 @dataclasses.dataclass
@@ -25,10 +26,15 @@ class Server:
     member: str  # the part of its answers that has to be the same
 
 
+def vllm_server(bench: Bench) -> Server:
+    return Server(bench.command(), [], "/v1/completions", "choices")
+
+
 def time_start(bench: Bench, server: Server, way: str, is_cached: bool) -> float:
-    """The seconds to the first answer. The start ends only when its snapshot is complete."""
+    """The seconds to the first answer. The start ends only when its snapshot is complete. Its standard error stays in
+    the file LOG of the bench's folder."""
     flag = [] if way == "plain" else [bench.settings.snapshotctl, "run", "--auto", *server.options, "--"]
-    log = bench.folder / "errors"
+    log = bench.folder / LOG
     if way == "first":
         shutil.rmtree(bench.folder / "root", ignore_errors=True)
     os.sync()
@@ -65,7 +71,7 @@ def compare_starts(bench: Bench, server: Server) -> None:
 
 
 def compare_starts_of_vllm(bench: Bench) -> None:
-    compare_starts(bench, Server(bench.command(), [], "/v1/completions", "choices"))
+    compare_starts(bench, vllm_server(bench))
 
 
 def compare_starts_of_fastapi(bench: Bench) -> None:

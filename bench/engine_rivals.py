@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The part of bench/engine that compares Stasis with a cold start and with the way by hand."""
-import argparse
 import contextlib
-import datetime
 import json
 import os
 import pathlib
@@ -10,7 +8,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-from typing import Any
 
 from engine_machine import CHECKPOINT, SHARED_MEMORY, Bench, Sample, await_engine, median, print_table
 from process import timed, wait_gone
@@ -109,22 +106,6 @@ def print_goals(seconds: dict[str, float]) -> None:
         print(f"{title:46}{ratio:7.2f}   goal {goal}")
 
 
-def record(path: pathlib.Path, seconds: dict[str, float], settings: argparse.Namespace) -> None:
-    """Replaces the section of this program in the file of bench/chart.py."""
-    def bars(step: str, by_hand: tuple[str, ...], ours: str) -> dict[str, Any]:
-        ways = {COLD: seconds[COLD], "by hand": min(seconds[way] for way in by_hand), "Stasis": seconds[ours]}
-        return {"workload": "vLLM 0.36, SmolLM2-135M", "step": step,
-                "seconds": {way: round(value, 1) for way, value in ways.items()}}
-
-    section = {"hardware": f"{os.cpu_count()} processors without a GPU", "date": str(datetime.date.today()),
-               "method": "The page cache is empty. By hand: CRIU, s5cmd and zstd.", "command": "bench/engine",
-               "results": [bars("from a disk to the first answer", ("by hand, directory",), "Stasis, directory"),
-                           bars(f"from a bucket at {settings.rate:g} MB/s",
-                                ("by hand, s5cmd", "by hand, s5cmd and zstd"), "Stasis, bucket")]}
-    others = [one for one in json.loads(path.read_text()) if one["command"] != section["command"]]
-    path.write_text(json.dumps([*others, section], indent=2) + "\n")
-
-
 def measure_search(bench: Bench) -> float:
     """Seconds on one processor, with the rewriting of the shards."""
     processors = os.sched_getaffinity(0)
@@ -164,5 +145,3 @@ def compare_with_rivals(bench: Bench) -> None:
     seconds = {way: median(samples) for way, samples in bench.restores.items()}
     print_goals(seconds)
     print(f"{'search for weights on one processor, GB/s':46}{memory / search / 1e9:7.2f}   goal >= 2")
-    if bench.settings.record:
-        record(bench.settings.record, seconds, bench.settings)

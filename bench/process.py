@@ -162,6 +162,7 @@ def main():
     parser.add_argument("--touch", action="store_true", help="use memory before each step")
     parser.add_argument("--shared", action="store_true", help="the program has shared memory")
     parser.add_argument("--forks", type=int, default=0, help="children that share its memory")
+    parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="gets the samples, for bench/all")
     settings = parser.parse_args()
     os.environ["BENCH_FORKS"] = str(settings.forks)
     os.environ["BENCH_SHARED"] = "1" if settings.shared else ""
@@ -182,6 +183,11 @@ def main():
     for name, seconds in median.items():
         if ":" in name:
             print(f"  {name:28} {seconds:7.3f} s")
+    if settings.json:
+        ways = {"by hand": hand, "Stasis": own}
+        seconds = {f"{step}, {way}": [one[step] for one in samples]
+                   for step in ("checkpoint", "restore") for way, samples in ways.items()}
+        settings.json.write_text(json.dumps({"megabytes": settings.megabytes, "seconds": seconds}))
     return 0
 
 

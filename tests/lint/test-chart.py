@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The chart of the README, the results that it is drawn from, and the page of measurements agree."""
+"""The chart of the README, the page of measurements and the flag's transcripts agree with the recorded results."""
 import json
-import subprocess
 import sys
 
 from harness import SOURCE, equal
 
-RECORD, ENGINE_RECORD = json.loads((SOURCE / "bench/headline.json").read_text())
+sys.path.append(str(SOURCE / "bench"))
+
+import manual_figures  # noqa: E402
+
+RECORD = json.loads(manual_figures.H200.read_text())
 
 
-def draw(*arguments):
-    return subprocess.run([sys.executable, SOURCE / "bench/chart.py", *arguments],
-                          stdin=subprocess.DEVNULL, text=True, capture_output=True, check=False)
+def outdated(results):
+    return sorted(path.name for path, text in manual_figures.render(results).items() if path.read_text() != text)
 
 
 def section_of(title):
@@ -32,15 +34,24 @@ def times_of_table(section):
     return times
 
 
-def test_chart_is_current():
-    """docs/headline.svg is what bench/chart.py draws"""
-    done = draw()
-    equal((done.returncode, done.stderr), (0, ""))
-    equal((SOURCE / "docs/headline.svg").read_text(), done.stdout)
+def test_manual_is_current():
+    """The manual has what `bench/all --render` writes from bench/results.json"""
+    equal(outdated(json.loads(manual_figures.RESULTS.read_text())), [])
+
+
+def test_other_results_change_the_manual():
+    """Each part of the results reaches the page, and vLLM's times also reach the chart and the transcripts"""
+    text = manual_figures.RESULTS.read_text()
+    doubled = json.loads(text, parse_float=lambda number: 2 * float(number))["parts"]
+    for name, part in doubled.items():
+        results = json.loads(text)
+        results["parts"][name] = part
+        others = ["README.md", "headline.svg", "one-flag.md"] if name == "engine" else []
+        equal(outdated(results), [*others, "performance.md"], name)
 
 
 def test_page_has_the_results():
-    """docs/reference/performance.md has the recorded times, and their hardware, store, date and cases"""
+    """docs/reference/performance.md has the H200's times, and their hardware, store, date and cases"""
     section = section_of("GPU workloads on one machine")
     times = times_of_table(section)
     for result in RECORD["results"]:
@@ -49,16 +60,3 @@ def test_page_has_the_results():
     facts += [f"`{result['cases']}`" for result in RECORD["results"]]
     words = " ".join(section.lower().split())
     equal([fact for fact in facts if fact.lower() not in words], [])
-
-
-def test_page_has_the_results_without_a_gpu():
-    section = section_of("An engine beside its rivals")
-    facts = [f"| {seconds} s |" for result in ENGINE_RECORD["results"] for seconds in result["seconds"].values()]
-    equal([fact for fact in [*facts, ENGINE_RECORD["date"]] if fact not in section], [])
-
-
-def test_other_file_is_refused():
-    """A file without results gives a message, and no chart"""
-    done = draw(SOURCE / "LICENSE")
-    equal((done.returncode, done.stdout, done.stderr.startswith("chart.py: can't draw")),
-          (1, "", True))
