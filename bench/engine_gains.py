@@ -29,7 +29,7 @@ def compare_with_cold_start(bench: Bench) -> dict[str, Any]:
     for url in urls.values():
         bench.call("--store", url, *CHECKPOINT)
     bench.stop()
-    for way in ("first", "second") * bench.settings.rounds:
+    for way in ["first", *["second"] * bench.settings.rounds]:
         seconds.setdefault(f"flag, {way}", []).append(time_start(bench, vllm_server(bench), way, is_cached=False))
         reported.setdefault(way, []).append(reported_seconds(bench))
     with contextlib.closing(ByHand(bench)) as by_hand:

@@ -45,6 +45,10 @@ def duration(seconds: float) -> str:
     return f"{seconds * 1000:.0f} ms" if seconds < 1 else f"{seconds:.1f} s"
 
 
+def spread(times: list[float]) -> str:
+    return f"{min(times):.1f} to {max(times):.1f} s" if len(times) > 1 else ""
+
+
 def compared(seconds: float, baseline: float) -> str:
     if seconds == baseline:
         return ""
@@ -77,15 +81,16 @@ def run_block(results: Results) -> str:
 def engine_block(results: Results) -> str:
     engine = part_of(results, "engine")
     seconds, reported = engine["seconds"], engine["reported"]
-    rows = [[title, duration(median(seconds[way])), f"{min(seconds[way]):.1f} to {max(seconds[way]):.1f} s",
+    rows = [[title, duration(median(seconds[way])), spread(seconds[way]),
              compared(median(seconds[way]), median(seconds[COLD])),
              f"{engine['moved'][way] / 1e6:.0f} MB" if "bucket" in title or "cache" in title else ""]
             for way, title in WAYS.items()]
     return "\n\n".join([
         table(["start", "time", "range", "beside the cold start", "downloaded"], rows),
-        paragraph(f"The times are medians of {len(seconds[COLD])} starts. The engine has {engine['memory'] / 1e9:.2f} "
-                  f"GB of memory, and the link to the bucket carries {engine['rate']:g} MB/s. The flag's own line, "
-                  f"which the README shows, reported {median(reported['first']):.2f} s for the first start and "
+        paragraph(f"A time with a range is the median of {len(seconds[COLD])} starts. The engine has "
+                  f"{engine['memory'] / 1e9:.2f} GB of memory, and the link to the bucket carries {engine['rate']:g} "
+                  "MB/s. The flag's own line, which the README shows, reported "
+                  f"{median(reported['first']):.2f} s for the first start and "
                   f"{median(reported['second']):.2f} s for the second.")])
 
 
