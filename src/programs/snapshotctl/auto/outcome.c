@@ -122,8 +122,9 @@ static void append_unsaved(struct buffer *line, const struct auto_outcome *outco
     if (outcome->was_restarted)
         (void)buffer_printf(line, ". The program was started again");
     if (repeats)
-        (void)buffer_printf(line, ". %s, unless you remove %s/.auto [auto-backoff]",
-                            second->message, state);
+        (void)buffer_printf(
+            line, ". %s, unless you remove %s%s/.auto [auto-backoff]", second->message,
+            text_equal(code, "auto-copies-ended") ? "the snapshot and " : "", state);
     else if (outcome->blames_unit)
         (void)buffer_printf(line, ". See \"A hardened unit\" in docs/guides/services.md");
     else if (error_is(second, "file-changed"))

@@ -76,6 +76,20 @@ static void a_pause_names_its_cause(void **state)
                           "/state/.auto [auto-backoff]");
 }
 
+/* Without the history, the flag would restore that snapshot again. */
+static void a_snapshot_whose_copies_ended_has_to_go(void **state)
+{
+    const struct auto_problem earlier = auto_problem_of("auto-copies-ended", "They ended");
+    CLEANUP(auto_outcome_done) struct auto_outcome outcome = {.seconds = 2, .earlier = &earlier};
+
+    (void)state;
+    (void)error_set(&outcome.not_restored, "auto-copies-ended", 0, "They ended");
+    (void)error_set(&outcome.not_saved, "auto-backoff", 0, "Later");
+    expect_line(auto_outcome_format(&outcome, "/state", false),
+                BEGINNING "Not saved: They ended [auto-copies-ended]. Later, unless you remove the "
+                          "snapshot and /state/.auto [auto-backoff]");
+}
+
 static void only_notes_that_ask_for_something_are_named(void **state)
 {
     CLEANUP(auto_outcome_done)
@@ -149,6 +163,7 @@ int main(void)
         cmocka_unit_test(a_reason_is_its_first_sentence),
         cmocka_unit_test(only_the_reason_of_the_save_has_its_text),
         cmocka_unit_test(a_pause_names_its_cause),
+        cmocka_unit_test(a_snapshot_whose_copies_ended_has_to_go),
         cmocka_unit_test(only_notes_that_ask_for_something_are_named),
         cmocka_unit_test(a_restore_names_its_age_and_the_services_of_its_start),
         cmocka_unit_test(a_save_of_a_busy_program_has_the_whole_note),
