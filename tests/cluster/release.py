@@ -27,7 +27,9 @@ def is_in_history():
 def build(source, output):
     machine.run("git", "-c", "safe.directory=*", "-C", product.SOURCE, "archive", f"--output={source}/all.tar", COMMIT)
     machine.run("tar", "-C", source, "-xf", source / "all.tar")
-    environment = {**os.environ, "STASIS_OFFLINE": "1", "STASIS_PRIVATE_CRIU": "/usr/local/lib/stasis/criu"}
+    # The result is kept, so ccache would only cost time.
+    environment = {**os.environ, "STASIS_OFFLINE": "1", "STASIS_PRIVATE_CRIU": "/usr/local/lib/stasis/criu",
+                   "CCACHE_DISABLE": "1"}
     # Without optimization it compiles faster. build-images goes on in this folder.
     machine.run(source / "tools/build", "build-install", "--prefix", "/usr/local", "-Dtests=false", "-Doptimization=0",
                 "-Ddebug=false", env=environment, timeout=1800)
