@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The plugin of pytest: options and fixtures for all suites."""
 import contextlib
+import functools
 import os
 import pathlib
 import shutil
@@ -49,10 +50,9 @@ def pytest_collection_modifyitems(config, items):
     long = set()
     for function in {item.function for item in items}:
         cases = [item for item in items if item.function is function]
-        for item in cases:
-            for mark in item.iter_markers("long"):
-                if id_of(item) in tiers.choose([*map(id_of, cases)], mark.kwargs.get("but", []), "long"):
-                    long.add(item)
+        long_ids = functools.cache(functools.partial(tiers.choose, [*map(id_of, cases)], tier="long"))
+        long.update(item for item in cases for mark in item.iter_markers("long")
+                    if id_of(item) in long_ids(tuple(mark.kwargs.get("but", []))))
     items[:] = [item for item in items if (item in long) == (tier == "long")]
 
 
