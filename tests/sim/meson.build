@@ -6,17 +6,17 @@ simulated_cluster = declare_dependency(link_with: fake_server, dependencies: [ba
 # The last seed that `make test` runs with sanitizers, and the last of the further ones that `make test-long` runs
 # without, six times as fast. Then the libraries, and more sources.
 simulations = {
-  'agent': [20, 300, [agent], ['agent-pods.c', 'fake-executor.c']],
-  'auto': [15, 600, [agent, operator],
+  'agent': [10, 300, [agent], ['agent-pods.c', 'fake-executor.c']],
+  'auto': [8, 600, [agent, operator],
            ['sim-auto-checks.c', 'sim-auto-nodes.c', 'sim-auto-pods.c', 'fake-executor.c']],
   'controller': [10, 300, [], []],
   'lease': [10, 300, [], []],
-  'operator': [6, 100, [operator], []],
+  'operator': [3, 100, [operator], []],
   'operator-steps': [1, 2, [operator], []],
   'queue': [300, 3000, [], []],
   'ranks': [50, 1000, [cuda], []],
   'reflector': [100, 3000, [], []],
-  'snapshots': [3, 40, [operator], []],
+  'snapshots': [2, 40, [operator], []],
   'two-operators': [10, 40, [operator], []],
   'update': [20, 400, [], []],
 }

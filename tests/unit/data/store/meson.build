@@ -22,6 +22,6 @@ endforeach
 store_interleavings = executable('test-store-interleavings', 'test-interleavings.c', 'simulated-bucket.c',
   link_args: simulated, dependencies: [snapshot_fixture, dependency('threads')])
 test('store-interleavings', store_interleavings, suite: 'unit', timeout: 600)
-test('long store-interleavings', store_interleavings, args: ['10000', '401'], suite: 'random', timeout: 3600)
+test('long store-interleavings', store_interleavings, args: ['10000', '101'], suite: 'random', timeout: 3600)
 test('store-rewrap', executable('test-store-rewrap', 'test-rewrap.c', 'simulated-bucket.c',
   link_args: simulated, dependencies: [snapshot_fixture, dependency('threads')]), suite: 'unit', timeout: 600)

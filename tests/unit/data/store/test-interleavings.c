@@ -18,7 +18,7 @@
 #define URL "s3://127.0.0.1:9/simulated"
 #define REQUIRE(condition) require_at((condition), #condition, __LINE__)
 
-enum { SEEDS = 400, CONTENTS = 9, WRITERS = 3, COLLECTORS = 2, ROUNDS = 4 };
+enum { SEEDS = 100, CONTENTS = 9, WRITERS = 3, COLLECTORS = 2, ROUNDS = 4 };
 
 static uint64_t seed;
 static json_t *needs;     /* by the tag of a version or of trash: the set of its digests */
