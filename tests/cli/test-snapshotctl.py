@@ -443,6 +443,8 @@ def test_a_page_is_written_through_a_link(store):
 
 
 def test_a_container_has_its_own_network_and_pids(store):
+    if os.geteuid() != 0:
+        raise Skip("needs root")
     for option in ("--network=own", "--pids=same", "--name=a"):
         equal(store.run("restore", "job", "--container-pid", "1", option).returncode, 2)
 

@@ -155,7 +155,7 @@ int main(void)
 
     if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 ||
         mount("tmpfs", root, "tmpfs", 0, "size=8m,nr_inodes=400") < 0) {
-        perror("no small file system to fill");
+        (void)printf("no small file system to fill: %m\n");
         fixture_root_remove(root);
         return 77;
     }

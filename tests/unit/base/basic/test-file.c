@@ -149,8 +149,10 @@ static void restricted_directories_lead_nowhere(void **state)
     assert_int_equal(symlinkat("../outside", directory, "store/link"), 0);
     assert_int_equal(symlinkat("file", directory, "store/near"), 0);
     store = openat(directory, "store", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory_restrict(&store, -1) < 0) /* no root, or an old kernel */
+    if (directory_restrict(&store, -1) < 0) {
+        print_message("needs root, and a kernel that can restrict a directory\n");
         skip();
+    }
     assert_int_equal(openat(store, "link", O_RDWR | O_CREAT, 0600), -1);
     assert_int_equal(errno, ELOOP);
     assert_int_equal(openat(store, "near", O_RDONLY), -1);

@@ -189,8 +189,10 @@ static void inner_ids_are_translated(void **state)
     process_tree_done(&tree);
     (void)kill(middle, SIGKILL);
     (void)waitpid(middle, NULL, 0);
-    if (!outer)
+    if (!outer) {
+        print_message("needs the right to make a namespace\n");
         skip();
+    }
 }
 
 static const struct descriptor *find(const struct descriptor_table *table, int fd)
@@ -393,8 +395,10 @@ static void sockets_of_another_network_are_read(void **state)
     struct error error = ERROR_INIT;
 
     (void)state;
-    if (!pid)
+    if (!pid) {
+        print_message("needs the right to make a namespace\n");
         skip();
+    }
     assert_int_equal(listen(listener, 1), 0);
     assert_int_equal(socket_table_read(getpid(), &table, &error), 0);
     assert_true(table.count > 0);
@@ -415,6 +419,7 @@ static void all_of_a_mount_namespace_are_ended(void **state)
     (void)state;
     if (!pid) {
         end_child(spared);
+        print_message("needs the right to make a namespace\n");
         skip();
     }
     (void)snprintf(path, sizeof path, "/proc/%d/ns/mnt", (int)pid);

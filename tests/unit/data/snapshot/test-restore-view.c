@@ -66,8 +66,10 @@ static void expect_copied(json_t *manifest, bool deleted_files)
 static void test_large_files(void **state)
 {
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     expect_copied(json_object(), false);
     expect_copied(json_pack("{s{}}", "container"), true);
 }
@@ -105,8 +107,10 @@ static void expect_checked_bytes(enum writer writer)
 static void test_writers_of_large_files(void **state)
 {
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     expect_checked_bytes(NO_WRITER);
     expect_checked_bytes(WRITER_BEFORE);
     expect_checked_bytes(WRITER_AFTER);
@@ -134,8 +138,10 @@ static void test_protection_waits_for_writer(void **state)
     int file;
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     root = fixture_root();
     publish(root, json_object());
     assert_int_equal(snapshot_open(fixture_store(root), "one", SNAPSHOT_RESTORE, &snapshot, NULL),

@@ -473,8 +473,10 @@ static void test_overlay(void **state)
     const struct scene *scene = *state;
     int status = fixture_child(in_overlay, scene->root, "");
 
-    if (WIFEXITED(status) && WEXITSTATUS(status) == 77)
+    if (WIFEXITED(status) && WEXITSTATUS(status) == 77) {
+        print_message("needs the right to mount\n");
         skip();
+    }
     assert_int_equal(status, 0);
 }
 

@@ -48,8 +48,10 @@ static void forget_attribute(void)
 static void test_directory(void **state)
 {
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     expect_directory();
     forget_attribute();
     expect_directory();

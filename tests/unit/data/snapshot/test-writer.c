@@ -538,8 +538,10 @@ static void test_other_pid_namespace(void **state)
     (void)close(release[1]);
     (void)close(ready[0]);
     assert_int_equal(waitpid(pid, &status, 0), pid);
-    if (WEXITSTATUS(status) == 77)
-        skip(); /* needs the right to make a pid namespace */
+    if (WEXITSTATUS(status) == 77) {
+        print_message("needs the right to make a namespace\n");
+        skip();
+    }
     assert_int_equal(status, 0);
     check_sound(root, "one@1");
     check_sound(root, "one@2");

@@ -171,7 +171,9 @@ int main(void)
     };
 
     if (geteuid() != 0 || unshare(CLONE_NEWNS) < 0 ||
-        mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
-        return 77; /* needs the right to mount */
+        mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0) {
+        print_message("needs the right to mount\n");
+        return 77;
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,8 +35,11 @@ void fixture_fail(const char *file, int line, const char *what)
 
 bool fixture_isolate(void)
 {
-    return geteuid() == 0 && unshare(CLONE_NEWNS) == 0 &&
-           mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
+    if (geteuid() == 0 && unshare(CLONE_NEWNS) == 0 &&
+        mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0)
+        return true;
+    (void)puts("needs the right to mount");
+    return false;
 }
 
 char *fixture_directory(unsigned tmpfs_megabytes)

@@ -121,8 +121,10 @@ static void volume_of_the_host_is_no_memory(void **state)
     pid_t engine, first;
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     set_up_scene(&scene);
     assert_int_equal(pipe(ready), 0);
     engine = start_engine(&scene, ready[1]);

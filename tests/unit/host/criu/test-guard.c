@@ -349,6 +349,10 @@ int main(void)
         cmocka_unit_test(test_thread_of_another_tracer),
     };
 
+    if (geteuid() != 0) {
+        print_message("needs root\n");
+        return 77;
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
 #else

@@ -290,8 +290,10 @@ static void shared_pages_are_selected_once(void **state)
     struct memory_process processes[] = {{.pid = getpid(), .inner = 1}, {.inner = 2}};
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip(); /* the kernel doesn't show shared pages to other processes */
+    }
     fill(memory);
     processes[1].pid = start_child(NULL, NULL);
     write_pages(memory, 1000, 1100);

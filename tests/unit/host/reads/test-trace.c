@@ -79,8 +79,10 @@ static void trace_calls(void (*start)(void))
     int status;
     pid_t pid;
 
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     pid = fork();
     if (pid == 0) {
         MUST(raise(SIGSTOP) == 0);

@@ -479,8 +479,10 @@ static void test_logs_on_a_server_that_maps_users(void **state)
     CLEANUP(free_ptr) char *logs = NULL;
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     assert_non_null(mkdtemp(directory));
     assert_int_equal(chown(directory, NOBODY, NOBODY), 0);
     (void)setfsuid(NOBODY);
@@ -508,8 +510,10 @@ static void test_records_of_other_users_are_ignored(void **state)
     int files, lock, other;
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     assert_non_null(mkdtemp(directory));
     assert_int_equal(workload_claim(directory, "w", NULL, &files, &lock, NULL), 0);
     assert_int_equal(workload_save(files, &workload, NULL), 0);

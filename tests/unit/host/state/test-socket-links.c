@@ -62,8 +62,10 @@ static void assert_found(const struct fixture *f, unsigned links, const char *co
     int r = socket_file_find(&search, getpid(), f->socket, bound, &file);
     size_t count = 0;
 
-    if (r == -EPERM) /* without CAP_NET_ADMIN */
+    if (r == -EPERM) {
+        print_message("needs CAP_NET_ADMIN\n");
         skip();
+    }
     assert_int_equal(r, 0);
     assert_int_equal(file.links, links);
     for (; names[count]; count++) {

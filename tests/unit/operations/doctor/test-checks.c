@@ -26,8 +26,10 @@
 static void cover_directory(const char *path, unsigned long flags, const char *options)
 {
     if (access(path, F_OK) < 0 || unshare(CLONE_NEWNS) < 0 ||
-        mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
+        mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0) {
+        print_message("needs the right to mount\n");
         skip();
+    }
     assert_int_equal(mount("stasis-test", path, "tmpfs", flags, options), 0);
 }
 

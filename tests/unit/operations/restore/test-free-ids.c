@@ -89,8 +89,10 @@ static void end_of_process_is_awaited(void **state)
     int pids[2];
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     assert_int_equal(pipe2(pids, O_CLOEXEC), 0);
     ending = child_start(CHILD_DIES_WITH_PARENT, end_slowly, &pids[1]);
     close_fd(&pids[1]);
@@ -149,8 +151,10 @@ static void release_of_id_is_awaited(void **state)
     assert_int_equal(waitpid(checker, &status, 0), checker);
     close_fd(&ready[0]);
     close_fd(&ready[1]);
-    if (WEXITSTATUS(status) == NO_PRIORITY)
+    if (WEXITSTATUS(status) == NO_PRIORITY) {
+        print_message("needs the right to use a real-time scheduler\n");
         skip();
+    }
     assert_int_equal(status, 0);
 }
 

@@ -129,6 +129,7 @@ static void real_time_priority_is_removed(void **state)
     (void)state;
     if (sched_setscheduler(pair.restored, SCHED_FIFO, &first) < 0) {
         end(&pair);
+        print_message("needs the right to use a real-time scheduler\n");
         skip();
     }
     assert_int_equal(limits_lower(pair.restored, pair.target, false, &lowered, NULL), 0);
@@ -175,5 +176,9 @@ int main(void)
         cmocka_unit_test(adjustments_follow_the_target),
     };
 
+    if (setpriority(PRIO_PROCESS, 0, 0) < 0) {
+        print_message("needs root, or a nice value of 0\n");
+        return 77;
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

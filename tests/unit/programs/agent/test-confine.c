@@ -36,8 +36,10 @@ static void test_client(void **state)
     pid_t child;
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     child = child_start(CHILD_DIES_WITH_PARENT, use_network, NULL);
     assert_true(child > 0);
     assert_int_equal(waitpid(child, &status, 0), child);

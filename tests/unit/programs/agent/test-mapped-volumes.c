@@ -147,8 +147,10 @@ static void test_messages(void **state)
     CLEANUP(free_ptr) char *text = NULL;
     struct stat st;
 
-    if (bench->container.pid == 0)
+    if (bench->container.pid == 0) {
+        print_message("needs root\n");
         skip();
+    }
     for (int i = 0; i < 2; i++) /* a new file, and its replacement */
         assert_int_equal(
             notify_sentinel(&bench->container, directory, "restore-complete", "done\n", NULL), 0);
@@ -174,8 +176,10 @@ static void test_snapshots(void **state)
     CLEANUP(free_ptr) char *made = NULL;
     struct stat st;
 
-    if (bench->container.pid == 0)
+    if (bench->container.pid == 0) {
+        print_message("needs root\n");
         skip();
+    }
     assert_int_equal(operation_open_store(&operation, NULL), 0);
     made = text_format("%s/snapshot", operation.claim);
     assert_int_equal(mkdir(made, 0700), 0);

@@ -194,8 +194,10 @@ static void gpus_of_a_container(void **state)
     (void)state;
     if (geteuid() != 0 || unshare(CLONE_NEWNS) < 0 ||
         mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 ||
-        mount("none", "/dev", "tmpfs", 0, NULL) < 0)
+        mount("none", "/dev", "tmpfs", 0, NULL) < 0) {
+        print_message("needs the right to mount\n");
         skip();
+    }
     cuda_devices_limit(&devices, directory, NULL);
     assert_int_equal(devices.count, 4); /* here are no device files, so nothing is known */
     for (int i = 0; i < 4; i++)

@@ -70,8 +70,10 @@ static void same_id_in_two_namespaces(void **state)
     char byte;
 
     (void)state;
-    if (geteuid() != 0)
+    if (geteuid() != 0) {
+        print_message("needs root\n");
         skip();
+    }
     assert_int_equal(pipe(ready), 0);
     assert_int_equal(pipe(begin), 0);
     first = (pid_t)syscall(SYS_clone, CLONE_NEWPID | SIGCHLD, 0, 0, 0, 0);
