@@ -87,7 +87,6 @@ def expect_replaced_container(cluster, name, flag, code):
         completion_of(cluster, pod)
 
 
-@story
 def test_wrong_source(bench):
     """A source that answers differently after its wake gets no traffic, and a new container serves"""
     expect_replaced_container(bench.cluster, "spoiled", "--test-spoils", "canary-differs")

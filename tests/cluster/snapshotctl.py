@@ -322,7 +322,6 @@ def test_admission(cluster):
     cluster.delete("statefulset", "named", NAMESPACE)
 
 
-@story
 def test_standby(cluster):
     """a pod that waits is told later which snapshot it gets; one that does not fit is refused"""
     said = succeed(cluster, "checkpoint", "-f", "-", "--checkpoint-id", "later", manifest=pod("later"))

@@ -220,7 +220,6 @@ def output(cluster, kind, name, path):
     return cluster.kubectl("get", kind, "--namespace", NAMESPACE, name, "-o", f"jsonpath={path}").stdout
 
 
-@story
 def test_not_created(shared):
     """"Checkpoint Not Created": the label, readiness, the ready file, the agent's log"""
     cluster = shared.cluster
@@ -270,7 +269,6 @@ def test_restore_fails(shared):
     cold_log(cluster, "no-mount", "mount-missing", "/data")
 
 
-@story
 def test_permissions(shared):
     """"Permission Denied": without privileges the agent restores; fewer than the job had are told"""
     cluster = shared.cluster
@@ -285,7 +283,6 @@ def test_permissions(shared):
     expect("target-privileges" in wait_event(cluster, f"{RESTORED}-fewer", "RestoreFailed"), "an event")
 
 
-@story
 def test_signal_file(shared):
     """"Signal File Not Appearing": paths that agree; it appears in another one all the same"""
     cluster = shared.cluster

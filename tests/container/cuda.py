@@ -312,6 +312,7 @@ def test_handed_over_by_users(setup):
         target.delete()
 
 
+@pytest.mark.long
 def test_other_library(setup):
     """A target in which the library is missing or another one is refused, and told so"""
     need_library()
@@ -335,6 +336,7 @@ def test_other_library(setup):
     target.delete()
 
 
+@pytest.mark.long
 def test_preloaded_by_the_entrypoint(setup):
     """A command that smart-entrypoint starts hands its device memory over, unless told otherwise"""
     need_library()
@@ -402,6 +404,7 @@ def test_preloaded_by_a_pod(setup):
     target.delete()
 
 
+@pytest.mark.long
 def test_preloaded_where_it_works(setup):
     """In an image whose C library does not take the library, the command starts without it"""
     need_library()

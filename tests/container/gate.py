@@ -215,6 +215,7 @@ def test_worker_of_dynamo(setup):
         equal([one for one in pod.environment() if one.startswith(("NCCL_", "SNAPSHOT_CONTROL_DIR"))], [])
 
 
+@pytest.mark.long
 def test_job_of_a_worker_with_a_connector(setup):
     """A checkpoint without hooks refuses a worker of Dynamo for a connector that only its processes show"""
     pod = Labelled(setup, KV='{"kv_connector":"NixlConnector"}')
@@ -338,6 +339,7 @@ def test_killed_restore(setup, snapshot, victim):
             equal((pod.order(RESTORE, snapshot).result().get("code"), pod.probe()), (None, "open"))
 
 
+@pytest.mark.long
 def test_asks_again(setup, snapshot):
     """The container keeps waiting if a version is missing. Without a gate, its restore has a note"""
     with Labelled(setup) as pod:

@@ -50,6 +50,7 @@ def test_waits_for_its_snapshot(scene):
     lab.Counting(restored, target).expect_count(2)
 
 
+@pytest.mark.long(but=["snapshot-missing-*"])
 @pytest.mark.parametrize("code, variables", [("snapshot-missing", {}),
                                              ("store-denied", {"AWS_SECRET_ACCESS_KEY": "wrong"})])
 def test_starts_cold_with_the_reason(scene, code, variables):

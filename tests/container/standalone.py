@@ -226,6 +226,7 @@ def test_story_in_c(setup):
     whole_story(setup, "busybox", [f"{BUNDLE}/examples/workload"], "c-1")
 
 
+@pytest.mark.long
 def test_story_without_a_shell(setup):
     """The same in an image with nothing but one program"""
     try:
@@ -310,6 +311,7 @@ def test_nothing_is_left(setup):
     ended(container)
 
 
+@pytest.mark.long
 def test_marker_elsewhere(setup):
     """DYN_RESTORE_MARKER_FILE, in a directory that is not there yet"""
     name = setup.snapshot("elsewhere", env={"MARKER": "/run/a/b/marker"})
@@ -318,6 +320,7 @@ def test_marker_elsewhere(setup):
     ended(container)
 
 
+@pytest.mark.long
 def test_marker_of_another_name(setup):
     """A program that looks for another marker than the one that is written: the log says so"""
     name = setup.snapshot("renamed", env={"MARKER": "/tmp/first", "DYN_RESTORE_MARKER_FILE": "/tmp/first"})
@@ -329,6 +332,7 @@ def test_marker_of_another_name(setup):
     ended(container)
 
 
+@pytest.mark.long
 def test_marker_in_memory(setup):
     """The marker is seen in a tmpfs that only the restored processes have"""
     name = setup.snapshot("memory", tmpfs=["/tmp"])
@@ -437,6 +441,7 @@ def test_triggered(setup):
     ended(container)
 
 
+@pytest.mark.long
 def test_location_and_older_names(setup):
     """DYN_CHECKPOINT_LOCATION, and the older names of hash and path"""
     name = setup.snapshot()
@@ -459,6 +464,7 @@ def test_default_command(setup):
 # Variables for CRIU
 
 
+@pytest.mark.long
 def test_criu_log_level(setup):
     """CRIU_LOG_LEVEL: everything by default, next to nothing with 0"""
     lengths = {}
@@ -470,6 +476,7 @@ def test_criu_log_level(setup):
     equal(lengths["0"] * 10 < lengths[None], True, f"lengths of logs {lengths}")
 
 
+@pytest.mark.long
 def test_criu_work_directory(setup):
     """CRIU_WORK_DIR: CRIU works and leaves its log of a failure there"""
     work = setup.here.directory / "work"
@@ -539,6 +546,7 @@ def test_explained_variables(setup):
     ended(container)
 
 
+@pytest.mark.long
 def test_debugging(setup):
     """DEBUG: the container stays as it is after a failure, and its log describes GPUs and
     namespaces"""

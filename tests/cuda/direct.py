@@ -67,6 +67,7 @@ def test_program_of_another_user(setup):
         saved_twice(source)
 
 
+@pytest.mark.long
 def test_program_with_the_pids_of_the_machine(setup):
     source = Program(setup, program("CUDA_DIRECT_WORKLOAD"), *NEVER_PAUSES, options=("--host-pids",))
     contains(read(f"/proc/{source.pid}/maps"), "/libstasis-gpumem.so")
@@ -374,6 +375,7 @@ def path_of(source, snapshot):
     return source.must("inspect", snapshot["id"])["cuda"]["processes"][0]["memory_path"]
 
 
+@pytest.mark.long
 def test_driver_whose_functions_have_two_addresses(setup):
     # Only some of them could be replaced, so none is, and the driver moves the memory.
     for variable, path in (("OTHER=1", "direct"), ("FAKE_CUDA_STUBS=1", "staged")):

@@ -100,6 +100,7 @@ def test_not_staged_beyond_the_memory_limit(setup):
         group.rmdir()
 
 
+@pytest.mark.long(but=["compiler"])
 @pytest.mark.parametrize("rule, reason", [(f"compiler {COMPILER}", "compiler library not found"),
                                           ("fail search 2", "cuLaunchKernel")], ids=["compiler", "launch"])
 def test_without_the_search_for_zeros(setup, rule, reason):

@@ -113,6 +113,7 @@ def test_a_member_gives_up_in_the_last_step(setup):
     pair.verify()
 
 
+@pytest.mark.long
 @pytest.mark.fake_only
 def test_gc_keeps_a_complete_group(setup):
     pair = Pair(setup)

@@ -50,6 +50,7 @@ def test_rules_of_the_driver(setup: Setup) -> None:
     check("ok 13 " in output and "SKIP" not in output, output)
 
 
+@pytest.mark.long(but=["4-False-True-1"])
 @pytest.mark.parametrize("mebibytes, crosses, may_join, blocks", [
     (4, False, True, 1), (900, False, False, 1), (4, True, True, 8), (400, True, True, 1), (4, True, False, 20)])
 def test_loop_does_not_grow(setup: Setup, mebibytes: int, crosses: bool, may_join: bool, blocks: int) -> None:

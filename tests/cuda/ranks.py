@@ -58,6 +58,7 @@ def test_two_ranks(setup):
     saved_twice(ranks(setup, *NCCL))
 
 
+@pytest.mark.long(but=["Dynamo 1.6"])
 @pytest.mark.parametrize("variables", [("NCCL_CUMEM_ENABLE=0", "NCCL_NVLS_ENABLE=0"), ("NCCL_NVLS_ENABLE=0",)],
                          ids=["Dynamo 1.1 to 1.5", "Dynamo 1.6"])
 def test_settings_of_dynamo(setup, variables):
@@ -83,6 +84,7 @@ def test_eight_ranks(setup):
     saved_twice(ranks(setup, *NCCL, count=8, gpus=8))
 
 
+@pytest.mark.long
 def test_ranks_that_see_one_gpu_each(setup):
     # The others' memory is on GPUs that have no number there, or another one.
     saved_twice(ranks(setup, *NCCL, count=3, gpus=3, options=["--own-gpu"]))
@@ -165,6 +167,7 @@ def test_nccl_without_the_library(setup):
     check("nccl-without-library" in [each["code"] for each in found], str(found))
 
 
+@pytest.mark.long
 def test_no_warning_for_processes_that_have_nccl_and_no_device_memory(setup):
     library = setup.folder / "libnccl.so.2"
     shutil.copy(pathlib.Path(program("FAKE_CUDA")) / "libnvidia-ml.so.1", library)

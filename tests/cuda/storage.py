@@ -125,6 +125,7 @@ def test_older_drivers_stage(setup):
     check("615" in answer, answer)
 
 
+@pytest.mark.long
 def test_gpus_for_one_process(setup):
     # The worker can't have a context beside the program's: the driver stages.
     setup.machine(DRIVER)
@@ -140,6 +141,7 @@ def test_gpus_for_one_process(setup):
     workload.verify()
 
 
+@pytest.mark.long
 def test_process_without_memory(setup):
     setup.machine(DRIVER)
     program = ("import ctypes, time; cuda = ctypes.CDLL('libcuda.so.1'); "
@@ -155,6 +157,7 @@ def test_process_without_memory(setup):
     check(setup.state(workload.pid) == "running", "it runs")
 
 
+@pytest.mark.long
 def test_restore_onto_other_gpus(setup):
     setup.machine(*TWO_GPUS)
     workload, pids = captured(setup, "--processes", 2, "--gpus", 2)
@@ -260,6 +263,7 @@ def test_worker_killed(setup):
             owner.ok("free")
 
 
+@pytest.mark.long
 def test_worker_killed_in_between(setup):
     # While it has the memory mapped there is no way back, and that is said.
     setup.machine(DRIVER)

@@ -246,6 +246,7 @@ def test_needs_room(setup, subject):
     subject.verify()
 
 
+@pytest.mark.long
 @pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "closed")
 def test_zeros_need_no_room(subject):
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4m", "small", subject.files], check=True)
@@ -328,6 +329,7 @@ def test_memory_through_the_driver(subject):
     subject.verify()
 
 
+@pytest.mark.long
 @pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", ready="ok")
 def test_shared_memory_that_one_process_gets_late(subject):
     # The other one runs already, so a second resume must not make a second copy.
@@ -359,6 +361,7 @@ def suspend_and_save(subject):
     subject.verify()
 
 
+@pytest.mark.long
 @pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "kept_descriptor")
 def test_memory_that_was_exported_twice(subject):
     suspend_and_save(subject)
@@ -374,6 +377,7 @@ def test_memory_that_is_no_longer_shared(setup, kind):
         subject.close()
 
 
+@pytest.mark.long
 @pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "open")
 def test_memory_that_is_also_shared_outside(subject):
     environment = {**subject.setup.environment, "LD_PRELOAD": program("GPUMEM_LIBRARY")}
@@ -385,6 +389,7 @@ def test_memory_that_is_also_shared_outside(subject):
     suspend_and_save(subject)
 
 
+@pytest.mark.long
 @pytest.mark.subject(sys.executable, SHARING_WORKLOAD, "never_mapped")
 def test_imported_memory_of_unknown_size(subject):
     for command in ("suspend", "checkpoint"):
@@ -392,6 +397,7 @@ def test_imported_memory_of_unknown_size(subject):
         subject.verify()
 
 
+@pytest.mark.long
 @pytest.mark.subject(sys.executable, IPC_WORKLOAD, "--stay", "--small", ready="ok")
 def test_small_memory_that_processes_share(subject):
     # The driver would hang with the process that has opened it, and that has no other memory.
@@ -480,6 +486,7 @@ def test_a_part_of_a_workload(setup):
         subject.close()
 
 
+@pytest.mark.long
 def test_two_programs_begin_at_once(setup):
     # The slower one lets its own processes run again, and none that the other has saved.
     subject = Subject(setup, "sh", "-c", '"$@" & "$@" & wait', "sh", program("CUDA_DIRECT_WORKLOAD"),
@@ -506,6 +513,7 @@ def test_two_programs_begin_at_once(setup):
         subject.close()
 
 
+@pytest.mark.long
 def test_members_outlive_the_first_process(setup):
     workload = setup.workload(wrapper=("sh", "-c", '"$@" & wait', "sh"))
     tool = Snapshotctl(setup)

@@ -65,6 +65,7 @@ def test_enforcer_of_aks(tool):
           {"admissions.enforcer/disabled": "true"})
 
 
+@pytest.mark.long(but=["auto.enabled=true-True", "rbac.limitAgent=true-True"])
 @pytest.mark.parametrize("sets, limited", [
     ("rbac.namespaceRestricted=true", False), ("rbac.limitAgent=true", True), ("rbac.namespaceRestricted=false", True),
     ("auto.enabled=true", True), ("auto.enabled=true,rbac.limitAgent=false", False),

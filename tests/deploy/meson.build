@@ -7,7 +7,7 @@ suites += {
   'deploy/archive': {'long': true, 'slow': true},
   'deploy/auto_charts': {},
   'deploy/charts': {},
-  'deploy/cloud_charts': {},
+  'deploy/cloud_charts': {'long': true},
   'deploy/manual_site': {'long': true},
   'deploy/metrics': {},
   'deploy/operator_charts': {},

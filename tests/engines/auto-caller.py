@@ -97,6 +97,7 @@ def answer_once(machine, way, answer, *options, **more):
     return start.line(), value
 
 
+@pytest.mark.long
 def test_another_user_can_open_a_pipe_by_its_name(machine):
     for way in (", and saved ", "restored auto-"):
         start = start_server(machine, way, "--user", "nobody", stdout=subprocess.PIPE)
@@ -205,6 +206,7 @@ def test_no_setting_is_taken_for_a_variable_of_the_session(machine):
                 variables={**settings, "HISTSIZE": "1", "SSH_TTY": "2", "TRIGGER_UNIT": "3", "TERM_PROGRAM": "4"})
 
 
+@pytest.mark.long
 def test_the_line_names_the_keys_of_the_store_that_a_program_has(machine):
     with stores.Minio() as server:
         store = server.store()
@@ -307,7 +309,7 @@ MOMENTS = ["run-start", "run-record", "hooks-warm", "hooks-prepared", "capture-c
 
 @pytest.mark.parametrize("killed", ["command", "all"])
 @pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.long(but=["run-record-command", "capture-frozen-*", "image-rename-all"])
+@pytest.mark.long(but=["run-record-command", "capture-frozen-all"])
 def test_the_start_after_a_killed_one_serves(machine, moment, killed):
     command = vllm("--test-gpu")
     start = Start(machine, command, variables={"STASIS_FAULT": f"{moment}:stop"})
@@ -327,12 +329,14 @@ def test_the_start_after_a_killed_one_serves(machine, moment, killed):
     equal(run("nft", "list", "tables").stdout, "", "what the gates have left")
 
 
+@pytest.mark.long(but=["capture-frozen"])
 @pytest.mark.parametrize("moment", ["hooks-warm", "hooks-prepared", "capture-frozen"])
 def test_the_program_serves_after_its_save_was_killed(machine, moment):
     line = expect_unsaved(machine, vllm(), why="[operation-lost]", variables={"STASIS_FAULT": f"{moment}:kill"})
     check("started again" not in line, line)
 
 
+@pytest.mark.long(but=["spoiled"])
 @pytest.mark.parametrize("arguments, code", [
     (["--test-spoils"], "canary-differs"),
     (["--test-breaks"], "source-asleep"),
@@ -346,6 +350,7 @@ def test_a_source_that_its_save_has_hurt_is_started_again(machine, arguments, co
     equal(text, healthy)
 
 
+@pytest.mark.long(but=["no CRIU", "bad store", "bad root"])
 @pytest.mark.parametrize("options, variables, code", [
     ([], {"STASIS_CRIU": "/absent"}, "criu-"),
     (["--store", "ftp://elsewhere"], {}, "store-scheme"),
@@ -366,6 +371,7 @@ def test_a_port_that_cannot_be_closed_is_not_saved(machine):
     equal(start.stop(), 0)
 
 
+@pytest.mark.long(but=["sys_ptrace"])
 @pytest.mark.parametrize("capability", ["net_admin", "sys_ptrace", "sys_time"])
 def test_a_missing_capability_is_named(machine, capability):
     expect_unsaved(machine, vllm(), why=f"{capability.upper()} [capability-missing]",
@@ -379,11 +385,13 @@ def test_a_snapshot_with_more_capabilities_is_replaced(machine):
     expect_restored(machine, vllm(), before=fewer)
 
 
+@pytest.mark.long
 def test_a_copy_does_not_keep_no_new_privileges(machine):
     expect_saved(machine, vllm(), before=["setpriv", "--no-new-privs"])
     expect_saved(machine, vllm(), why="differs in NoNewPrivileges")
 
 
+@pytest.mark.long(but=["attached"])
 @pytest.mark.parametrize("options", [[], ["--detach"]], ids=["attached", "detached"])
 def test_a_seccomp_filter_is_named(machine, options):
     run("cc", "-o", machine.folder / "filtered", SOURCE / "tests/gpu/without-io-uring.c")
@@ -392,6 +400,7 @@ def test_a_seccomp_filter_is_named(machine, options):
     equal(wait_until(lambda: request("/health"), "an answer")[0], 200)
 
 
+@pytest.mark.long
 def test_a_container_without_privileges_is_named(machine):
     expect_unsaved(machine, vllm(), why="[not-root]. Use sudo, or a privileged container",
                    before=["setpriv", "--bounding-set=-sys_admin"])

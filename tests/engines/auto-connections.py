@@ -58,6 +58,7 @@ def serve(machine, *words, end=None, **more):
     return line
 
 
+@pytest.mark.long(but=["tcp"])
 @pytest.mark.parametrize("kind", ["tcp", "not accepted", "unix"])
 def test_a_program_with_a_connection_is_not_saved(machine, kind):
     address = str(machine.folder / "database") if kind == "unix" else ("127.0.0.1", PORT + 1)
@@ -84,6 +85,7 @@ def test_only_a_connection_to_the_hub_does_no_harm(machine):
             contains(serve(machine, *server(machine, address), before=unset + named), outcome)
 
 
+@pytest.mark.long(but=["as the command"])
 @pytest.mark.parametrize("in_script", [False, True], ids=["as the command", "in a script"])
 def test_a_worker_of_dynamo_is_not_saved_even_if_it_reconnects(machine, in_script):
     (machine.folder / "dynamo").mkdir()
@@ -130,6 +132,7 @@ def test_copies_that_keep_ending_are_given_up(machine):
         contains(serve(machine, *words), "4 restored programs", "[auto-backoff]")
 
 
+@pytest.mark.long
 def test_the_next_start_finds_how_a_detached_copy_has_ended(machine):
     address = "127.0.0.1", PORT + 1
     command, *options = server(machine, address, reconnects=True)

@@ -118,7 +118,7 @@ def test_another_build_in_a_read_only_cache_is_a_change(machine, home):
 
 
 @pytest.mark.parametrize("mode", ["a", "w"], ids=["appended", "written"])
-@pytest.mark.long(but=["appended"])
+@pytest.mark.long
 def test_a_large_log_starts_empty_on_another_machine(machine, home, mode):
     log = home / "xet/logs/xet_20260101T000000000+0000_7.log"
     log.parent.mkdir(parents=True)
@@ -141,7 +141,7 @@ def test_a_large_log_starts_empty_on_another_machine(machine, home, mode):
     ("model/weights", "weights = read('weights')"),
     ("model/weights", "weights = read('/dev/shm/current/weights')"),
 ], ids=["folder", "mapped", "named", "working directory", "link"])
-@pytest.mark.long(but=["folder", "mapped"])
+@pytest.mark.long(but=["folder"])
 def test_a_model_in_the_shared_memory_of_the_machine(machine, shm, name, start):
     write(shm / name, "old")
     if "current" in start:
@@ -161,7 +161,7 @@ def test_a_model_in_the_shared_memory_of_the_machine(machine, shm, name, start):
     ("model.gguf", "rm /dev/shm/model.gguf; cp model/weights /dev/shm/model.gguf"),
     ("model.gguf", "cp model/weights /dev/shm/part; mv /dev/shm/part /dev/shm/model.gguf"),
 ], ids=["rm -r", "cp -r", "rm", "mv"])
-@pytest.mark.long(but=["rm -r", "mv"])
+@pytest.mark.long(but=["mv"])
 def test_a_script_replaces_its_model_in_the_shared_memory(machine, shm, home, name, script):
     write(shm / name, "of an earlier start")
     write(home / "model/weights", "old")
@@ -176,6 +176,7 @@ def test_a_script_replaces_its_model_in_the_shared_memory(machine, shm, home, na
     equal(read(shm / name), "new")
 
 
+@pytest.mark.long(but=["private"])
 @pytest.mark.parametrize("has_model", [True, False], ids=["beside a model", "private"])
 def test_shared_memory_of_the_program_is_as_it_was_saved(machine, shm, has_model):
     write(shm / "psm_other", "of the machine")
@@ -212,6 +213,7 @@ def test_a_copy_leaves_the_shared_memory_of_another_workload_alone(machine, shm)
     equal(read(shm / "omp_2"), "other")
 
 
+@pytest.mark.long
 def test_the_line_names_a_model_that_has_appeared_in_the_shared_memory(machine, shm):
     command = server(machine, "", "os.listdir('/dev/shm')")
     equal(expect_saved(machine, *command), [])
@@ -221,6 +223,7 @@ def test_the_line_names_a_model_that_has_appeared_in_the_shared_memory(machine, 
     equal(expect_restored(machine, *command), [])
 
 
+@pytest.mark.long
 def test_headers_of_the_system_do_not_count(machine):
     headers = machine.folder / "include/linux/errno.h", machine.folder / "own.h"
     for header in headers:
@@ -247,6 +250,7 @@ def test_nothing_is_saved_if_temporary_files_are_unknown(machine, home):
     equal(machine.must("list")["snapshots"], [])
 
 
+@pytest.mark.long
 def test_temporary_files_on_a_subvolume_of_btrfs(machine, home):
     if not shutil.which("mkfs.btrfs") or not os.path.exists("/dev/loop-control"):
         pytest.skip("needs btrfs-progs and loop devices")

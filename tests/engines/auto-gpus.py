@@ -39,6 +39,7 @@ def save_with_memory(machine, gpus, used, *options):
     equal(source.stop(), 0)
 
 
+@pytest.mark.long
 def test_a_gpu_without_room_for_the_cache_costs_no_restore(machine):
     (gpu,) = uuids("a")
     free_cache = ["sed", "-i", "s/ 900$/ 300/", str(machine.folder / "driver.pid")]
@@ -91,6 +92,7 @@ def test_a_copy_uses_the_gpu_that_its_command_names(machine):
     expect_restored(machine, ENGINE, *second, **install(machine, gpus, f"use {other} {ANOTHER_PROGRAM} 500"))
 
 
+@pytest.mark.long(but=["one machine"])
 @pytest.mark.parametrize("arguments, is_set", [([], True), (["--distributed-executor-backend", "ray"], False)],
                          ids=["one machine", "several"])
 def test_flashinfer_uses_no_multicast_on_one_machine(machine, arguments, is_set):
@@ -104,6 +106,7 @@ def test_flashinfer_uses_no_multicast_on_one_machine(machine, arguments, is_set)
           "vLLM's variables in the id, as in release 0.5.0")
 
 
+@pytest.mark.long
 def test_the_transports_of_ucx_are_no_part_of_the_id(machine):
     source = Start(machine, [program("tests/engines/trtllm-serve"), "tiny", "--port", PORT])
     contains(source.line(), ", and saved ")
@@ -126,6 +129,7 @@ def test_a_program_that_searches_once_is_saved_when_it_has_found_a_gpu(machine):
         start.stop()
 
 
+@pytest.mark.long
 def test_a_program_that_remembers_its_gpus_needs_the_same_ones(machine):
     profile = machine.folder / "profile"
     profile.write_text("remembersGpus: true\n")

@@ -117,7 +117,7 @@ def as_nobody(machine):
     return {"before": [*NOBODY, "sh", "-c", f'shift; exec {copy} "$@"', "sh"]}
 
 
-@pytest.mark.long(but=["no root", "no store"])
+@pytest.mark.long(but=["no store"])
 @pytest.mark.parametrize("way", ["no root", "no store", "a full disk", "a failed save"])
 def test_a_start_that_is_not_saved_is_awaited(machine, manager, way):
     options, more = [], {}
@@ -138,6 +138,7 @@ def test_a_start_that_is_not_saved_is_awaited(machine, manager, way):
     manager.stop()
 
 
+@pytest.mark.long
 def test_a_source_that_is_started_again_is_awaited(machine, manager):
     command = ["sh", "-c", 'if [ -e first ]; then : >loading; fi; : >first; exec "$@"', "sh",
                *vllm("--test-spoils", "--test-loading", machine.folder / "loading")]
@@ -150,6 +151,7 @@ def test_a_source_that_is_started_again_is_awaited(machine, manager):
     manager.stop()
 
 
+@pytest.mark.long(but=["no URL"])
 @pytest.mark.parametrize("options", [[], ["--ready", f"localhost:{PORT}/absent"]], ids=["no URL", "a wrong route"])
 def test_a_program_that_cannot_be_asked_counts_as_ready(machine, manager, options):
     server = shutil.copy(program("tests/engines/vllm"), machine.folder / "server")
@@ -159,6 +161,7 @@ def test_a_program_that_cannot_be_asked_counts_as_ready(machine, manager, option
     manager.stop()
 
 
+@pytest.mark.long
 def test_an_engine_that_cannot_be_saved_is_ready_when_it_listens(manager):
     start = manager.start(vllm("--kv-offloading-backend", "lmcache"))
     manager.await_ready()

@@ -191,7 +191,7 @@ def write_to_outputs(machine, way, kinds, *options):
 
 @pytest.mark.parametrize("streams", ["merged", "apart"])
 @pytest.mark.parametrize("kind", OUTPUTS)
-@pytest.mark.long(but=["file-merged", "pipe-apart", "terminal-merged", "socket-merged", "null-apart"])
+@pytest.mark.long(but=["file-merged", "pipe-apart", "terminal-merged"])
 def test_the_output_is_that_of_the_program(machine, kind, streams):
     kinds = [kind] if streams == "merged" else [kind, "file" if kind == "null" else kind]
     status, texts = write_to_outputs(machine, "plain", kinds)
@@ -207,6 +207,7 @@ def test_a_copy_takes_another_kind_of_output(machine, saved, restored):
     equal(write_to_outputs(machine, "restored", [restored], "--user", "nobody"), expected)
 
 
+@pytest.mark.long(but=["a terminal"])
 @pytest.mark.parametrize("kinds", [["terminal"], ["file", "file"]], ids=["a terminal", "two files"])
 def test_output_that_a_copy_would_get_wrong_has_its_own_snapshot(machine, kinds):
     serve_in_way(machine, "cold", server()).terminate()
@@ -228,7 +229,7 @@ def test_each_signal_reaches_its_handler(machine):
 
 
 @pytest.mark.parametrize("number", sorted({*PASSED, signal.SIGKILL} - STOPS), ids=lambda number: f"signal {number:d}")
-@pytest.mark.long(but=["signal 1", "signal 6", "signal 28"])
+@pytest.mark.long(but=["signal 1"])
 def test_a_signal_without_a_handler_has_its_usual_effect(machine, number):
     command, results = server("for one in signal.SIGINT, signal.SIGXFSZ: signal.signal(one, signal.SIG_DFL)"), []
     for way in WAYS:

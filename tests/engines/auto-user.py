@@ -75,6 +75,7 @@ def test_a_copy_has_the_rights_and_files_of_a_cold_start(machine, command):
     equal(serve_as_nobody(machine, command, "restored auto-"), cold)
 
 
+@pytest.mark.long
 def test_somebody_who_has_logged_in_gets_a_copy(machine, command):
     login = pathlib.Path("/proc/self/loginuid")
     if not login.exists():
@@ -83,6 +84,7 @@ def test_somebody_who_has_logged_in_gets_a_copy(machine, command):
         serve_as_nobody(machine, command, way, preexec_fn=lambda: login.write_text("1234"))
 
 
+@pytest.mark.long
 def test_a_copy_keeps_a_working_directory_that_its_user_may_not_enter(machine, command):
     closed = machine.folder / "closed"
     closed.mkdir(mode=0o700)
@@ -92,6 +94,7 @@ def test_a_copy_keeps_a_working_directory_that_its_user_may_not_enter(machine, c
         equal(serve_as_nobody(machine, command, "restored auto-", cwd=folder), cold)
 
 
+@pytest.mark.long
 def test_a_second_copy_gets_temporary_files_of_its_own(machine, command):
     serve_as_nobody(machine, command, ", and saved ")
     in_own_network = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
@@ -119,6 +122,7 @@ def test_a_detached_copy_gets_its_log_and_its_gpu(machine):
         card.unlink()
 
 
+@pytest.mark.long(but=["root"])
 @pytest.mark.parametrize("user, arguments, why", [
     ("root", [], "is user 0, but the target is user 65534"),
     ("daemon", [], "is user 1, but the target is user 65534"),
@@ -191,6 +195,7 @@ def test_a_manifest_gets_no_link_to_a_file_of_root_and_hides_none(machine, comma
     serve_as_nobody(machine, command, "started cold ", f"Can't restore {link['path']}")
 
 
+@pytest.mark.long
 def test_the_directory_of_stasis_may_be_closed_to_the_user(machine):
     mount = 'mkdir -p /run/stasis; mount -t tmpfs -o mode=700 run /run/stasis; exec "$@"'
     closed, ready = ["unshare", "--mount", "sh", "-ec", mount, "sh"], machine.folder / "open/ready"

@@ -42,6 +42,7 @@ def test_the_first_start_is_saved_and_the_next_one_restored(machine):
     equal(running(machine), [])
 
 
+@pytest.mark.long(but=["argument"])
 @pytest.mark.parametrize("part, arguments, options", [
     ("the arguments", ["--seed", "1"], []),
     ("the variable MODE", [], ["--env", "MODE=fast"]),
@@ -61,6 +62,7 @@ SETTINGS = {"umask 077": "umask, nice value or limits", "ulimit -Sn 999": "umask
             "chrt -b -p 0 $$": "the scheduling policy"}
 
 
+@pytest.mark.long(but=["umask 077"])
 @pytest.mark.parametrize("setting", SETTINGS)
 def test_a_copy_would_lack_a_new_setting(machine, setting):
     expect_saved(machine, vllm())
@@ -96,6 +98,7 @@ def test_with_too_little_memory_the_program_serves_and_is_not_saved(machine):
         expect_restored(machine, vllm(), before=[limit.launcher])
 
 
+@pytest.mark.long
 def test_a_link_to_another_release_is_another_program(machine):
     for release in "12":
         (machine.folder / release).mkdir()
@@ -128,6 +131,7 @@ def test_a_changed_model_or_file_and_damage_cost_one_cold_start(machine):
     equal([version for _, version in snapshots(machine)], ["4"], "the versions that remain")
 
 
+@pytest.mark.long
 def test_a_variable_that_always_differs_stops_the_saves(machine):
     for number in "123":
         expect_saved(machine, vllm(), variables={"RUN": number})
@@ -150,6 +154,7 @@ def test_failed_saves_back_off(machine):
     expect_restored(machine, vllm())
 
 
+@pytest.mark.long
 def test_only_a_refused_warm_up_gets_advice(machine):
     (machine.folder / "faults").write_text("fail /v1/completions\n")
     for arguments, status, has_advice in (["--test-embeds"], 404, True), (["--test-faults", "faults"], 500, False):
@@ -170,6 +175,7 @@ def test_three_failed_restores_give_a_new_version(machine):
     contains(serve_once(machine, vllm())[0], "restored auto-", "@2 in ")
 
 
+@pytest.mark.long(but=["two machines"])
 @pytest.mark.parametrize("roots", ["aa", "ab"], ids=["one machine", "two machines"])
 def test_two_starts_at_once_save_once(machine, roots):
     loading, shared = machine.folder / "loading", ["--store", machine.folder / "shared"]
@@ -236,6 +242,7 @@ def test_unused_snapshots_are_removed_within_the_quota(machine):
     equal({name for name, _ in snapshots(machine)}, {"by-hand", alone})
 
 
+@pytest.mark.long
 def test_a_script_starts_the_engine_on_another_port(machine):
     script = machine.folder / "serve"
     script.write_text(f"#!/bin/sh\nwhile [ ! -e go ]; do sleep 0.01; done\nexec {shlex.join(vllm())}\n")

@@ -45,6 +45,7 @@ def save(machine, *options, profile="auto"):
             re.findall(r"\[([a-z-]+)\]", json.dumps(saved["notes"])))
 
 
+@pytest.mark.long(but=["vllm"])
 @pytest.mark.parametrize("name, profile, route, nan", [
     ("vllm", "auto", TEXT, "not JSON compliant: nan"),
     ("vllm", "openai", TEXT, "not JSON compliant: nan"),
@@ -60,6 +61,7 @@ def test_an_engine_that_fails_its_canary_is_not_saved(machine, name, profile, ro
         expect_unsaved(machine, "canary-failed", nan, profile=profile)
 
 
+@pytest.mark.long(but=["vllm"])
 @pytest.mark.parametrize("name, profile, route", [
     ("vllm", "auto", "/v1/embeddings"), ("sglang", "auto", "/encode"), ("vllm", "openai", "/v1/embeddings"),
     ("trtllm-serve", "auto", "/v1/embeddings")], ids=["vllm", "sglang", "openai", "trtllm"])
@@ -91,6 +93,7 @@ def test_a_source_that_ends_in_its_wake_is_not_asleep(machine):
     equal(refusal(machine, "checkpoint", "llm", "--engine", "auto", "--leave-running")[0], "engine-crashed")
 
 
+@pytest.mark.long(but=["vllm*"])
 @pytest.mark.parametrize("name, flag", [("vllm", "-dp"), ("sglang", "--dp-size")])
 def test_each_rank_is_asked(machine, name, flag):
     server = Engine(machine, name, "--enable-sleep-mode", flag, "3")
@@ -114,6 +117,7 @@ def test_each_rank_is_asked(machine, name, flag):
     machine.must("restore", "llm", "--detach")
 
 
+@pytest.mark.long(but=["connector"])
 @pytest.mark.parametrize("answer, code", [
     ("ExampleConnector does not support process checkpoints", "engine-unsupported"),
     ("Preparing for a checkpoint requires an awake engine", "hook-failed")], ids=["connector", "other"])
@@ -146,6 +150,7 @@ def test_port_key_and_model_are_in_the_configuration_file(machine):
     equal(server.request(TEXT, {})[0], 401)
 
 
+@pytest.mark.long
 def test_the_configuration_file_is_refused_like_flags(machine):
     server, config = start_with_config(machine, "", flags="tiny --port 0")
     for text, reason in (("kv_transfer_config:\n  kv_connector: ExampleConnector", "KV connector"),
@@ -157,7 +162,7 @@ def test_the_configuration_file_is_refused_like_flags(machine):
 
 
 @pytest.mark.parametrize("problem", ["syntax", "large", "pipe", "missing"])
-@pytest.mark.long(but=["large"])
+@pytest.mark.long
 def test_a_configuration_file_that_cannot_be_read_is_a_note(machine, problem):
     _, config = start_with_config(machine, "", flags="tiny --port 0")
     config.unlink()

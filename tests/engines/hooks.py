@@ -158,6 +158,7 @@ def test_each_hook_fails_and_hangs(machine):
     equal(machine.must("list")["snapshots"], [])
 
 
+@pytest.mark.long(but=["exit 1"])
 @pytest.mark.parametrize("first_try", ["exit 1", "sleep 1000"])
 def test_wake_is_repeated(machine, first_try):
     server = Engine(machine)
@@ -201,6 +202,7 @@ def test_failed_checkpoints_wake_the_source(machine):
         equal((server.expect_serving(), server.requests(WAKE) - before), (text, wakes), point)
 
 
+@pytest.mark.long(but=["hooks-prepared"])
 @pytest.mark.parametrize("point", ["hooks-prepared", "capture-frozen"])
 def test_killed_between_prepare_and_wake(machine, point):
     server = Engine(machine, "--test-gpu")
@@ -260,6 +262,7 @@ def test_killed_waker_and_interrupted_command(machine, victim):
     server.expect_serving()
 
 
+@pytest.mark.long
 def test_changed_weights_on_disk(machine):
     weights, good = machine.folder / "weights", b"weights!" * 512
     weights.write_bytes(good)
@@ -320,6 +323,7 @@ def test_no_unchecked_copy_stays(machine):
             server.state()
 
 
+@pytest.mark.long
 def test_engine_that_is_not_deterministic(machine):
     server = Engine(machine, "--test-random")
     contains(notes_of(machine.must("checkpoint", "llm", "--engine", "auto")), "canary-weak")
@@ -329,6 +333,7 @@ def test_engine_that_is_not_deterministic(machine):
     equal((manifest["format"] < 4, "answer" in manifest["hooks"]), (True, False), "what earlier versions read")
 
 
+@pytest.mark.long
 def test_sleeping_snapshot_with_bulk_data(machine):
     program = "import signal; data = b'x' * (72 << 20); print('serving 0', flush=True); signal.pause()"
     Server(machine, "large", ["python3", "-c", program])
@@ -350,6 +355,7 @@ def test_waiting_connection_fails_no_checkpoint(machine):
     equal((notes_of(snapshot)[:2], "hooks" in manifest_of(snapshot)), (["engine-not-found", "tcp-backlog"], False))
 
 
+@pytest.mark.long
 def test_profiles_as_people_save_them(machine):
     server = Engine(machine)
     path = machine.folder / "my profile"
@@ -404,6 +410,7 @@ def test_forgotten_wake_is_noticed(machine):
     equal(fails(machine, "checkpoint", "llm", "--leave-running", *options)[0], "source-asleep")
 
 
+@pytest.mark.long
 def test_long_wait_is_explained(machine):
     server = Engine(machine)
     output = machine.folder / "output"

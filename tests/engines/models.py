@@ -96,7 +96,7 @@ REPLACEMENTS = {
 
 
 @pytest.mark.parametrize("name", REPLACEMENTS)
-@pytest.mark.long(but=["link", "group"])
+@pytest.mark.long(but=["link"])
 def test_the_engine_may_have_an_earlier_file(machine, name):
     command, file = REPLACEMENTS[name]
     for version in ("v1", "v2"):
@@ -113,6 +113,7 @@ def test_the_engine_may_have_an_earlier_file(machine, name):
         expect_restored(machine)
 
 
+@pytest.mark.long
 def test_a_script_may_download_before_it_starts_the_engine(machine):
     source, model = write_model(machine.folder / "source"), machine.folder / "model"
     script = f"sleep 0.2; cp -r {source} {model}; exec \"$@\" --test-thread"
@@ -136,6 +137,7 @@ def test_a_hub_cache_is_compared_by_its_files(machine):
     expect_refused(machine, repository / "snapshots/third/model.safetensors")
 
 
+@pytest.mark.long
 def test_an_edit_between_the_samples_gives_one_note(machine):
     parts = [machine.folder / f"model/{number}.safetensors" for number in range(2)]
     for part in parts:

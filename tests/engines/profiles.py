@@ -69,6 +69,7 @@ def test_traffic_does_not_grow_the_snapshot(machine, name):
     equal(server.text(), text, "the answer of the copy")
 
 
+@pytest.mark.long(but=["env-vllm-*", "env-sglang-*", "-trtllm-serve-signature"])
 @pytest.mark.parametrize("start, arguments, advice", [
     (DEV_MODE, ("vllm", *OLD), "--enable-sleep-mode"),
     ((), ("vllm", "--enable-sleep-mode", *OLD), "before it has had traffic"),
@@ -86,6 +87,7 @@ def test_a_missing_route_is_a_note(machine, start, arguments, advice):
     equal(server.state()["asleep"], False, "whether the source sleeps")
 
 
+@pytest.mark.long(but=["auto-vllm"])
 @pytest.mark.parametrize("profile, name", [("auto", "vllm"), ("auto", "sglang"), ("openai", "vllm")])
 def test_log_probabilities_show_what_the_text_does_not(machine, profile, name):
     weights = machine.folder / "weights"
@@ -148,6 +150,7 @@ def test_idle_connections_to_the_hub_are_not_revived(machine):
             connection.close()
 
 
+@pytest.mark.long
 def test_an_old_sglang_resumes_only_what_it_has_released(machine):
     # Otherwise the real one ends with a KeyError.
     faults = machine.folder / "faults"
@@ -158,6 +161,7 @@ def test_an_old_sglang_resumes_only_what_it_has_released(machine):
     check("/resume_memory_occupation" not in server.log.read_text(), "it was asked to resume")
 
 
+@pytest.mark.long
 def test_an_engine_behind_a_shell_at_a_unix_socket(machine):
     vllm = " ".join(engine("vllm", "--enable-sleep-mode"))
     script = f'"$0" --port 0 & a=$!; {vllm} --uds "$1" & trap "kill $a $!" TERM; wait'

@@ -158,6 +158,7 @@ def test_a_file_counts_as_it_was_when_it_was_read(machine):
     reader.expect_refused("certificate")
 
 
+@pytest.mark.long
 def test_a_package_that_is_upgraded_before_the_checkpoint(machine):
     reader = Reader(machine, {"module.py": "VERSION = 1"})
     reader.start("import module")
@@ -177,7 +178,7 @@ def test_a_package_that_is_installed_again_before_the_checkpoint(machine):
 
 
 @pytest.mark.parametrize("naming", ["argument", "variable", "settings", "included"])
-@pytest.mark.long(but=["settings"])
+@pytest.mark.long
 def test_a_renewal_may_only_change_a_link(machine, naming):
     reader = Reader(machine, {f"archive/{number}.pem": f"certificate {number}" for number in (1, 2, 3)})
     reader.shell("mkdir live; ln -s ../archive/1.pem live/cert.pem")
@@ -257,6 +258,7 @@ def test_a_copy_that_is_saved_has_the_files_of_its_source_and_its_own(machine):
         reader.write(name, "first")
 
 
+@pytest.mark.long
 def test_a_file_server_is_watched_for_reads_only(machine):
     (machine.folder / "work").mkdir()
     # It is no known local file system, so it is treated as NFS is.
@@ -330,7 +332,7 @@ FORMS = {
 
 
 @pytest.mark.parametrize("form", FORMS)
-@pytest.mark.long(but=["shards", "unknown"])
+@pytest.mark.long(but=["shards"])
 def test_references_go_only_to_files_that_were_read(machine, form):
     model, loaded, unread = FORMS[form]
     reader = Reader(machine, {"m/vocab.json": "first"})

@@ -81,8 +81,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.long(but=["a key is deleted", "a listed folder grows", "an interpreter", "a byte of a large file",
-                       "a journal is listed", "a log is rotated"])
+@pytest.mark.long(but=["a key is deleted", "a log is rotated"])
 def test_the_line_names_the_difference(machine, home, change):
     before, start, after, why = CHANGES[change]
     shell(home, before)
@@ -111,6 +110,7 @@ def test_a_restore_compares_first_only_if_it_could_bring_a_file_back(machine, ho
     equal(json.loads(manifest.read_text())["start_record"], {"open": waits})
 
 
+@pytest.mark.long
 def test_a_file_that_becomes_readable(machine, home):
     shell(home, "echo a > settings; chmod 600 settings")
     machine.folder.chmod(0o755)
@@ -158,6 +158,7 @@ code = map_file('tmp/build/a.so', 5); os.remove('tmp/build/a.so'); os.rmdir('tmp
     expect_saved(machine, *command, why=f"{home}/tmp/settings has changed", **more)
 
 
+@pytest.mark.long
 def test_a_temporary_folder_of_another_user_has_to_exist(machine, home):
     shell(home, "mkdir -p tmp/shared/own; chown nobody tmp/shared")
     command = server(machine, "os.makedirs('tmp/shared/own', exist_ok=True)", "''")
@@ -178,6 +179,7 @@ def test_a_deleted_library_in_a_listed_folder(machine, home):
     expect_restored(machine, *command, cwd=home)
 
 
+@pytest.mark.long
 def test_an_installed_module_counts_once_it_is_imported(machine, home):
     shell(home, f"mkdir site-packages; cd site-packages; echo a=1 | tee used.py > unused.py; touch -d yesterday *;"
                 f"{sys.executable} -m compileall -q .")
@@ -208,6 +210,7 @@ for number in range(420000):
     expect_saved(machine, *command, why="/419999.h is gone", cwd=home)
 
 
+@pytest.mark.long
 def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
     script = machine.folder / "serve"
     write(script, f"#!/bin/sh\nls > /dev/null; echo $$ > kernel; exec {shlex.join(vllm())}\n")
@@ -240,6 +243,7 @@ def test_an_open_database_is_not_exchanged_for_a_copy(machine, home):
     expect_unsaved(machine, *database(machine.folder / "app.db"), why="to which SQLite would not write", cwd=home)
 
 
+@pytest.mark.long(but=["appends"])
 @pytest.mark.parametrize("start", ["count = int(read('count')) + 1; pathlib.Path('count').write_text(str(count))",
                                    "open('count', 'a').write('0'); count = len(read('count')) - 1"],
                          ids=["overwrites", "appends"])
@@ -289,12 +293,13 @@ INCOMPLETE = {
 
 
 @pytest.mark.parametrize("cause", INCOMPLETE)
-@pytest.mark.long(but=["chroot", "unknown folder"])
+@pytest.mark.long(but=["chroot"])
 def test_a_start_without_a_complete_record_is_not_saved(machine, home, cause):
     start, why = INCOMPLETE[cause]
     contains(expect_unsaved(machine, *server(machine, start, "''"), why=why, cwd=home), "[reads-unknown]")
 
 
+@pytest.mark.long(but=["outrun"])
 @pytest.mark.parametrize("loss", ["killed", "outrun"])
 def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
     shell(home, "mkfifo go done")
@@ -310,6 +315,7 @@ def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
     equal((start.text(), machine.must("list")["snapshots"]), ("", []))
 
 
+@pytest.mark.long(but=["replaced"])
 @pytest.mark.parametrize("change, line", [("true", ", and saved "), ("mv other log", "/log was changed by the start"),
                                           ("echo b > log", "/log was changed by the start")],
                          ids=["untouched", "replaced", "rewritten"])

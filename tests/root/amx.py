@@ -74,6 +74,6 @@ def test_missing_instructions(directory):
 
 
 @pytest.mark.parametrize("kind, mode", parameters(pairs_of(read_kinds()[name] for name in KINDS)))
-@pytest.mark.long(but=["avx512: run", "threads: run", "signals: by pid"])
+@pytest.mark.long(but=["avx512: run"])
 def test_workload(directory, kind, mode):
     run_case(directory, kind, mode)

@@ -49,7 +49,7 @@ def test_guard_pages_and_locks_stay(kind):
 @pytest.mark.parametrize("kind, method, least, most", [
     ("private", "none", 0, 0), ("private", "lz4", SIZE // 2, SIZE), ("private", "zstd", SIZE // 2, SIZE),
     ("shared", "zstd", SIZE // 2, SIZE), ("private", "auto", 0, SIZE)])
-@pytest.mark.long(but=["private-lz4-*", "shared-zstd-*", "private-auto-*"])
+@pytest.mark.long(but=["private-lz4-*", "shared-zstd-*"])
 def test_compression(kind, method, least, most):
     with Case(WORKLOAD, kind) as case:
         manifest = save_and_restore(case, "--compress", method)
@@ -60,6 +60,7 @@ def test_compression(kind, method, least, most):
         expect(least <= saved <= most, f"{least} to {most} bytes less, seen {saved}")
 
 
+@pytest.mark.long(but=["data"])
 @pytest.mark.parametrize("part", ["data", "padding"])
 def test_damage_in_a_compressed_extent(part):
     with Case(WORKLOAD, "private") as case:

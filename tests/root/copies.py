@@ -78,6 +78,7 @@ def umask_of(pid):
     return re.search(r"^Umask:\s+0(\d+)$", read(f"/proc/{pid}/status"), re.M)[1]
 
 
+@pytest.mark.long(but=["077-022-002"])
 @pytest.mark.parametrize("masks", [("077", "022", "002"), ("002", "777", "027"), ("777", "077", "777")], ids="-".join)
 def test_any_umask(product, masks):
     """Those of run, checkpoint and restore. The workload keeps the first, and its user opens the log by name."""
@@ -261,6 +262,7 @@ def test_resource_limits_above_those_of_the_restore(product):
              "memlock (source: 65536:65536, copy: 8192:8192) [limits-tighter]")
 
 
+@pytest.mark.long(but=["mappings"])
 @pytest.mark.usefixtures("own_network")
 @pytest.mark.parametrize("what, text", [({"mappings": 1100}, " files mapped"), ({"connections": 300}, "600 ends")],
                          ids=["mappings", "connections"])

@@ -93,6 +93,7 @@ def wait_for_next_tick():
     wait_until(lambda: time.monotonic() > later, "the next clock tick")
 
 
+@pytest.mark.long(but=["at once"])
 @needs_root
 @pytest.mark.parametrize("late", [False, True], ids=["at once", "late"])
 def test_own_files_are_saved_and_no_others(case, late):
@@ -128,6 +129,7 @@ def test_own_files_are_saved_and_no_others(case, late):
         equal((below["tree/twin"].linkname, below["link"].linkname, below["fifo"].isfifo()), (file.name, "old", True))
 
 
+@pytest.mark.long(but=["by a child"])
 @needs_root
 @pytest.mark.parametrize("last", ["os.system('mv part second')",
                                   "os.rename('job', 'taken'); os.rename('part', 'second')"],

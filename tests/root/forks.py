@@ -46,7 +46,7 @@ def expect_at_most(workload, most, what):
     ("unchanged", 1, 0), ("changed", 1, 0), ("parent_rewrote", 1, 0), ("parent_unmapped", 1, 0),
     ("read_only", 1, 0), ("split", 1, 0), ("generations", 2, 0), ("sessions", 1, 0), ("sparse", 1, 0),
     ("advised", 1, 0), ("locked", 1, 2), ("locked_in_child", 1, 0), ("large_file", 1, 0)])
-@pytest.mark.long(but=["changed-*", "sessions-*"])
+@pytest.mark.long(but=["changed-*"])
 def test_shared_pages(kind, sets, copied):
     with Case(WORKLOAD, kind) as case:
         workload = case.start()

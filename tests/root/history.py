@@ -365,6 +365,7 @@ class History:
         wait_until(lambda: not processes_using(self.root), "no process that uses the root", 20)
 
 
+@pytest.mark.long(but=["1"])
 @needs_root
 @pytest.mark.parametrize("seed", range(int(FIRST), int(LAST or FIRST) + 1))
 def test_history(folder, seed):

@@ -94,7 +94,7 @@ def test_long_lines(places):
 @pytest.mark.parametrize("place, kind, mode", [
     pytest.param(place, kind, mode, id=f"{place}: {kind}: {mode}")
     for place, kinds in PLACES.items() for kind in kinds for mode in ("run", "by pid")])
-@pytest.mark.long(but=["*: files: *"])
+@pytest.mark.long(but=["overlay: files: run", "bind: files: by pid"])
 def test_mounts(places, place, kind, mode):
     with tempfile.TemporaryDirectory(prefix="p.", dir=places[place]) as directory:
         os.chmod(directory, 0o755)
@@ -174,12 +174,15 @@ def check_refusal(before, after, own, code):
             subprocess.run(["umount", "--lazy", directory], check=True)
 
 
+@pytest.mark.long(but=[
+    "bind", "remount of an old mount", "unmount of an old mount", "move", "first container", "next container"])
 @pytest.mark.parametrize("before, after", MACHINE.values(), ids=MACHINE)
 def test_machine_changes_mounts(shared_mounts, before, after):
     del shared_mounts
     check_refusal(before, after, "", None)
 
 
+@pytest.mark.long(but=["bind", "tmpfs", "remount", "unmount"])
 @pytest.mark.parametrize("before, after, own", OWN.values(), ids=OWN)
 def test_workload_changes_mounts(shared_mounts, before, after, own):
     del shared_mounts

@@ -40,6 +40,7 @@ def fail_first_attempts(monkeypatch, seed):
     monkeypatch.setattr(Snapshotctl, "start", start_after_failure)
 
 
+@pytest.mark.long(but=["1"])
 @needs_root
 @pytest.mark.parametrize("seed", range(int(FIRST), int(LAST or FIRST) + 1))
 def test_seed(folder, monkeypatch, seed):

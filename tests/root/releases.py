@@ -282,6 +282,7 @@ def save_suspension(record):
     path.write_text(json.dumps(record))
 
 
+@pytest.mark.long(but=["release-a73e5401", "release-5a6e6ebc"])
 @archives("suspended")
 def test_suspended_by_the_driver(product, driver, archive, folder):
     old_root = unpack(archive, folder) / "root"
@@ -297,6 +298,7 @@ def test_suspended_by_the_driver(product, driver, archive, folder):
     workload.expect(1)
 
 
+@pytest.mark.long(but=["release-a73e5401", "release-5a6e6ebc"])
 @archives("suspended")
 def test_suspended_into_files(product, driver, archive, folder):
     # The memory belongs to a process that is gone. A resume reads it all the same, for the rest of the tree.
@@ -322,6 +324,7 @@ def test_container_is_read(product, archive):
     product.call("verify", "container")
 
 
+@pytest.mark.long(but=["release-6ff8112", "release-5a6e6ebc"])
 @archives("container")
 @pytest.mark.skipif(not shutil.which("runc"), reason="needs runc")
 def test_container_is_restored(product, archive):

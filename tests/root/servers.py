@@ -111,7 +111,7 @@ def answer(count, port):
 
 @pytest.mark.usefixtures("own_network")
 @pytest.mark.parametrize("name", SERVERS)
-@pytest.mark.long(but=["python", "node with workers", "redis"])
+@pytest.mark.long(but=["python", "node with workers"])
 def test_server(name, folder):
     needed, command, count = SERVERS[name]
     if not shutil.which(needed):

@@ -110,6 +110,7 @@ def test_private_copy_reaches_the_files_of_others(case):
     equal(copy.do("list", "."), ["control", "later", "server.log", "settings", "state", "work"])
 
 
+@pytest.mark.long
 def test_copies_create_the_same_new_names(case):
     case.start()
     case.product.checkpoint("w")
@@ -153,6 +154,7 @@ def test_private_copy_is_saved_again(case):
     equal([copy.do("read", name) for name in ("work/closed", "created", "settings")], ["newer", "new", "of others"])
 
 
+@pytest.mark.long
 def test_changes_of_an_earlier_copy_are_moved_aside(case, monkeypatch):
     case.start()
     case.product.checkpoint("w")

@@ -41,7 +41,7 @@ class Disk:
 
 @needs_root
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.long(but=["alone", "forked", "shared"])
+@pytest.mark.long(but=["forked"])
 def test_space(kind):
     with Case(WORKLOAD, kind) as case, Disk(case.directory + "/store") as disk:
         case.product.store = ["--store", disk.path]

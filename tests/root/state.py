@@ -330,6 +330,11 @@ def test_each_documented_state_has_a_verdict_and_a_test():
             assert any(re.fullmatch(test.replace("…", ".*"), name) for name in names), test
 
 
+@pytest.mark.long(but=[
+    "*: refused*", "*: reported", "*: noted", "nothing: *", "second_thread: *", "limit_memory: *", "socket_options: *",
+    "system_v: *", "fifo_left: *", "adopted_daemon: *", "sealed_memory: *", "open_shared_memory: *",
+    "waiting_client: *", "extended_attributes: *", "unix_listener_first: *", "terminal_data: *",
+    "timer_of_ended_thread: *", "mappings_of_parent: *", "start_time: *", "taken_edge: *"])
 @needs_root
 @table(ROWS)
 def test_state(own_mounts, kind, function, arguments):

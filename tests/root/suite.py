@@ -62,8 +62,14 @@ def reserve_huge_pages():
 
 @pytest.mark.parametrize("kind, mode", parameters(pairs_of(read_kinds().values())))
 @pytest.mark.long(but=[
-    "*: run", "*: refused", "heap-stack: *", "orphans: again", "fifo: side by side", "tcp-loopback: rehearsed",
-    "children: by pid", "traced: refused by pid"])
+    "*: refused", "heap-stack: *", "orphans: again", "fifo: side by side", "tcp-loopback: rehearsed",
+    "children: by pid", "traced: refused by pid", "registers: run", "forked-memory: run", "memory-kinds: run",
+    "mmap-file: run", "memfd: run", "posix-shm: run", "sysv-shm: run", "threads: run", "blocked-calls: run",
+    "rseq: run", "sessions: run", "zombie: run", "stopped: run", "shared-descriptors: run", "pidfd: run", "pipes: run",
+    "unix-stream: run", "scm-rights: run", "tcp-listener: run", "udp: run", "netlink: run", "files: run",
+    "devices: run", "deleted-file: run", "link-remap: run", "file-locks: run", "pty: run", "inotify: run",
+    "posix-timers: run", "timerfd: run", "eventfd: run", "epoll: run", "signals: run", "aio: run", "rlimits: run",
+    "credentials: run", "scheduling: run", "seccomp: run", "vdso-clock: run"])
 def test_workload(directory, kind, mode):
     run_case(directory, kind, mode)
 

@@ -49,6 +49,7 @@ def test_a_workload_is_saved_and_restored(machine, azurite):
     equal((store.tags(), store.objects()), ([], {}))
 
 
+@pytest.mark.long(but=["key", "SAS", "connection string"])
 @pytest.mark.parametrize("variables", [
     lambda store: {"AZURE_STORAGE_KEY": f"{AZURE_KEY}\n"},
     lambda store: NO_KEY | {"AZURE_STORAGE_SAS_TOKEN": shared_access_signature()},
@@ -82,6 +83,7 @@ def test_workload_identity(folder):
         contains(failure.message, "AADSTS700213", CLIENT)
 
 
+@pytest.mark.long(but=["wrong key", "none", "expired SAS"])
 @pytest.mark.parametrize("variables, code, hint", [
     ({"AZURE_STORAGE_KEY": base64.b64encode(b"another").decode()}, "store-denied", "from AZURE_STORAGE_KEY"),
     ({"AZURE_STORAGE_KEY": "not base64!"}, "store-credentials", "AZURE_STORAGE_KEY"),

@@ -181,6 +181,7 @@ def destination(request, folder):
     return folder / "to" if request.param == "directory" else request.getfixturevalue("minio").store()
 
 
+@pytest.mark.long(but=["minio"])
 def test_another_snapshot_of_the_same_name_stays(folder, destination):
     make(folder / "first", "a@1", {"data": b"first"})
     make(folder / "second", "a@1", {"data": b"other"})
@@ -203,6 +204,7 @@ def test_damage_in_a_directory_is_not_copied(folder, destination):
     equal(list(folder.glob("to/*/versions/.*")), [])
 
 
+@pytest.mark.long(but=["directory-damage", "minio-remove"])
 @pytest.mark.parametrize("harm", ["damage", "remove"])
 def test_damage_in_a_pack_is_not_copied(folder, minio, destination, harm):
     source = minio.store()
@@ -213,6 +215,7 @@ def test_damage_in_a_pack_is_not_copied(folder, minio, destination, harm):
     equal(copy(destination, folder / "check", status=1), "snapshot-missing")
 
 
+@pytest.mark.long(but=["minio"])
 def test_a_group_stays_whole(folder, destination):
     members = make_group(folder / "from")
     flip(members[1] / "data")

@@ -122,6 +122,7 @@ def test_store_that_is_not_there(folder, mock):
     equal(examination.report["able"], False)
 
 
+@pytest.mark.long(but=["PUT-object"])
 @pytest.mark.parametrize("method, kind", [("PUT", "tag"), ("PUT", "object"), ("GET", "object")])
 def test_interruption_leaves_nothing(folder, minio, method, kind):
     started = threading.Event()

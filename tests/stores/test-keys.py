@@ -141,6 +141,7 @@ def test_inspect_shows_the_protection(site):
     equal(protection("plain"), [False, False, False, False])
 
 
+@pytest.mark.long(but=["both"])
 @PROTECTIONS
 def test_what_was_changed_in_the_store_is_refused(site, keys):
     site.use(keys)
@@ -242,6 +243,7 @@ def test_retention_needs_no_keys(site, machine):
     equal((site.store.tags(), site.store.objects()), ([], {}))
 
 
+@pytest.mark.long(but=["encrypted"])
 @pytest.mark.parametrize("keys", [BOTH, SIGNS], ids=["encrypted", "signed"])
 def test_an_unprotected_version_displaces_no_protected_one(site, machine, keys):
     for used in (keys, keys, None, None):

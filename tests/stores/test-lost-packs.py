@@ -64,7 +64,7 @@ LOSSES = {
 
 
 @pytest.mark.parametrize("loss", LOSSES)
-@pytest.mark.long(but=["minio-damaged", "registry-shortened"])
+@pytest.mark.long(but=["minio-damaged"])
 def test_the_packs_of_an_earlier_version_are_lost(machine, server, loss):
     """A registry does not replace a blob whose file it has. So there the checkpoint may have to fail."""
     store = machine.use(server.store())

@@ -70,6 +70,7 @@ def test_jobs_at_once(make, job, minio):
     expect_empty(store)
 
 
+@pytest.mark.long(but=["minio-both"])
 @pytest.mark.parametrize("script", ["both", "delete"])
 def test_no_snapshot_is_no_failure(job, store, script):
     expect_status(job(store, "w", script), 0)
@@ -140,6 +141,7 @@ def test_a_source_that_was_killed_before_its_first_object(make, job, minio):
     expect_empty(store)
 
 
+@pytest.mark.long(but=["minio"])
 def test_a_purge_waits_only_for_writers_of_its_versions(machine, make, job, store):
     machine.use(store)
     make(store, "w")

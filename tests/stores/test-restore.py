@@ -103,6 +103,7 @@ def test_a_second_restore_reads_no_pack(node):
     check("cache-incomplete" not in json.dumps(answer["notes"]), "no note about the cache")
 
 
+@pytest.mark.long
 def test_without_a_cache(node):
     node.store[-1] = "none"
     traffic = node.restore_and_check()["traffic"]
@@ -137,6 +138,7 @@ def test_a_damaged_entry_is_fetched_again(node):
     equal(node.bytes_read(), 0)
 
 
+@pytest.mark.long
 def test_a_tiny_quota(node, monkeypatch):
     monkeypatch.setenv("STASIS_CACHE_SIZE", "10MiB")
     for _ in range(2):

@@ -41,6 +41,7 @@ def is_version(request):
     return request.target.endswith("/w.v1")
 
 
+@pytest.mark.long(but=["minio"])
 def test_reading_takes_few_requests_and_writes_nothing(machine, make, server, link):
     store = machine.use(server.store(via=link))
     make(store, "w", f"big={3 * MIB}", *(f"criu/{number}=10" for number in range(20)))
@@ -60,6 +61,7 @@ def test_reading_takes_few_requests_and_writes_nothing(machine, make, server, li
              "in format 3: 3.0 MiB in 2 packs")
 
 
+@pytest.mark.long(but=["minio"])
 def test_list_asks_side_by_side(machine, make, server, link):
     store = machine.use(server.store(via=link))
     make(store, "w")
@@ -78,6 +80,7 @@ def test_list_asks_side_by_side(machine, make, server, link):
     equal(len({(request.kind, request.digest) for request in link.seen() if request.digest}), 3)
 
 
+@pytest.mark.long(but=["minio"])
 def test_a_missing_pack(machine, make, store):
     machine.use(store)
     make(store, "w", f"missing={3 * MIB + 1}")
@@ -89,6 +92,7 @@ def test_a_missing_pack(machine, make, store):
     equal(store.versions(), ["v.v1"])
 
 
+@pytest.mark.long(but=["registry"])
 def test_a_damaged_manifest(machine, make, store):
     machine.use(store)
     make(store, "w")
@@ -99,6 +103,7 @@ def test_a_damaged_manifest(machine, make, store):
     equal(store.versions(), [])
 
 
+@pytest.mark.long
 def test_a_missing_pack_among_very_many(machine, make, minio):
     store = machine.use(minio.store())
     make(store, "w")
@@ -108,6 +113,7 @@ def test_a_missing_pack_among_very_many(machine, make, minio):
     equal(machine.snapshots(), {"v@1": "damaged", "w@1": "complete"})
 
 
+@pytest.mark.long(but=["manifest"])
 @pytest.mark.parametrize("layer", [None, 0, 2], ids=["tag", "manifest", "pack"])
 def test_a_failing_server_damages_no_snapshot(machine, make, minio, layer):
     with Link(minio) as link:
@@ -121,6 +127,7 @@ def test_a_failing_server_damages_no_snapshot(machine, make, minio, layer):
     equal(store.tags(), ["w.v1"])
 
 
+@pytest.mark.long(but=["registry"])
 def test_tags_of_others(machine, make, store):
     machine.use(store)
     make(store, "w")
@@ -135,6 +142,7 @@ def test_tags_of_others(machine, make, store):
     equal(make(store, "w"), "w@3")
 
 
+@pytest.mark.long
 def test_a_second_tag_outlives_the_first(machine, make, registry):
     store = machine.use(registry.store())
     make(store, "w")
@@ -154,6 +162,7 @@ def test_the_longest_ids(machine, make, minio, registry):
     equal(store.tags(), ["x" * 125 + ".v1"])
 
 
+@pytest.mark.long(but=["minio"])
 def test_writers_at_once_get_different_versions(make, server, link):
     store = server.store(via=link)
     together = threading.Barrier(4)
@@ -197,6 +206,7 @@ def test_a_waiting_writer_renews_its_reservation(make, minio):
     equal(store.tags(), ["w.v1"])
 
 
+@pytest.mark.long(but=["registry"])
 def test_a_lost_answer_to_the_last_request(make, server, link):
     store = server.store(via=link)
     rule = link.inject("lost-answer", times=1, method="PUT", when=is_version)
@@ -373,6 +383,7 @@ def begin_member(machine, store, rank, **variables):
     return machine.begin("checkpoint", f"w{rank}", "--id", "pair", "--member", f"{rank}/2")
 
 
+@pytest.mark.long(but=["minio"])
 @needs_root
 def test_group(machine, store):
     members = [machine.start_workload(f"w{rank}", 1) for rank in range(2)]
@@ -393,6 +404,7 @@ def test_group(machine, store):
     equal(store.versions(), [])
 
 
+@pytest.mark.long(but=["killed"])
 @needs_root
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGINT], ids=["killed", "interrupted"])
 def test_a_member_goes(machine, minio, number):

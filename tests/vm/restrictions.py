@@ -43,7 +43,7 @@ def start_service(server, options, command=FLAG):
     return line_of(server, "trial")
 
 
-@pytest.mark.long(but=["filters", "read-only", "ptrace"])
+@pytest.mark.long(but=["filters"])
 @pytest.mark.parametrize("case", HARDENING)
 def test_hardening(server, case):
     """A unit whose options rule snapshots out starts its server, and the line names these options"""
