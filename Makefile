@@ -8,8 +8,8 @@ build: ## build into build/ (installs what is missing, as root)
 demo: build ## start a demo server twice: saved, then restored (as root)
 	@tools/demo
 
-check: ## the quick loop: units, simulations, the command line and a few restores (as root)
-	@tools/test --quick unit sim cli core
+check: ## the quick tests, which need no root: units, simulations and the command line
+	@tools/test --check
 
 test: ## a story of each feature, units and simulations with sanitizers, and lint (as root)
 	@tools/test

@@ -6,7 +6,8 @@ private_criu = get_option('criu_prefix') / 'criu'
 uninstrumented = ['b_sanitize=none', 'b_coverage=false', 'b_lundef=false']
 # For the 200 programs of units, simulations and fuzz targets: gold takes less than half the time.
 quick_link = declare_dependency(link_args: cc.get_supported_link_arguments('-fuse-ld=gold'))
-cmocka = declare_dependency(dependencies: [cmocka, quick_link])
+# The code of a unit test runs once, so it is not worth optimizing. The product's libraries are as they are shipped.
+cmocka = declare_dependency(dependencies: [cmocka, quick_link], compile_args: ['-O0', '-U_FORTIFY_SOURCE'])
 
 # Folders add their Python suites to this table, by the path of the file without `.py`. Each belongs to the
 # meson suite with the name of its folder. All keys are optional:

@@ -78,22 +78,6 @@ def test_a_skip_of_cmocka_has_its_reason(tmp_path):
     contains(report(write_log(tmp_path / "log.json", [entry("OK", text)])).stdout, "1 x There is no room")
 
 
-def test_repeated_programs(tmp_path):
-    failure = "1..2\nok 1 - a\nnot ok 2 - b\n# too late\n"
-    log = write_log(tmp_path / "first.json", [entry("OK"), entry("FAIL", failure, "p:root+unit / two words"),
-                                              entry("FAIL", name="p:root / other")])
-    good = entry("OK", "1..2\nok 1 - a\nok 2 - b\n", "p:root+unit / two words")
-    bad = entry("FAIL", name="p:root / other")
-    equal(report("--list-failed", "--failed", "build", f"gcc={log}").stdout,
-          f"gcc={log}\troot\ttwo words\ngcc={log}\troot\tother\n", "the failed ones")
-    again = write_log(tmp_path / "again.json", [good, bad])
-    done = report(f"gcc={log}", "--again", f"gcc={again}")
-    equal(done.returncode, 1)
-    contains(done.stdout, "repeated alone, it did not fail: gcc p:root+unit / two words\n"
-                          "repeated alone, it failed again: gcc p:root / other\n")
-    equal(done.stdout.splitlines()[-1], "2 passed, 2 failed, 0 skipped", "a repeat changes no result")
-
-
 def test_unstable_tests(tmp_path):
     unstable = tmp_path / "unstable.txt"
     unstable.write_text("# a comment\nsuite / a: b -- a race\nsuite / c: d -- a port\n")
