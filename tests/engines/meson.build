@@ -38,6 +38,7 @@ suites += {
   'engines/reads': {'long': true, 'also': 'sanitized'},
   'engines/real-engines': {'only_long': true, 'slow': true},
   'engines/real-servers': {'only_long': true, 'slow': true},
+  'engines/spot': {'long': true},
   'engines/start-record': {'long': true, 'also': 'sanitized'},
   'engines/trace': {'only_long': true},
   'engines/tutorial': {},
