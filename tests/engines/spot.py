@@ -203,7 +203,7 @@ def test_a_training_job_has_the_same_losses_across_three_machines(cloud):
 
 @pytest.mark.long
 def test_the_notice_meets_a_job_at_work(cloud):
-    """The job pauses only at its last step, so that it can't end before the last machine."""
+    # The job pauses only at its last step, so that it can't end before the last machine.
     def start(pause):
         machine = cloud.rent()
         machine.pause_at(pause)
