@@ -51,7 +51,7 @@ if host_machine.cpu_family() == 'x86_64'
   suite_programs += [amx_stand_in,
     executable('sequence-workload', 'sequence-workload.c', dependencies: threads, override_options: uninstrumented),
     executable('uprobes-workload', 'uprobes-workload.c', override_options: uninstrumented)]
-  suites += {'root/amx': {'long': true}, 'root/uprobes': {'long': true}}
+  suites += {'root/amx': {'long': true}, 'root/stable-criu': {}, 'root/uprobes': {'long': true}}
 endif
 
 # Sanitizers need what the agent gives up, so this runs in other builds only.
