@@ -90,15 +90,25 @@ def test_an_entry_that_takes_nothing_is_named(machine, store, folder):
     expect_restored_from_the_cache(machine, store)
 
 
-def test_a_disk_below_its_reserve_is_named(machine, store, folder):
-    cache = folder / "cache"
-    cache.mkdir(exist_ok=True)
+def test_a_disk_below_its_reserve_is_named(machine, folder, make):
+    """Only a pod leaves the share that the kubelet needs"""
+    store, cache = stores.FolderStore(folder / "store"), folder / "cache"
+    make(store, "w", f"big={1 << 20}")
+    cache.mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=100m,mode=700", "tmpfs", cache)
+
+    def prefetch(free_megabytes, **variables):
+        (cache / "other").write_bytes(bytes((100 - free_megabytes) << 20))
+        machine.use(store, STASIS_CACHE=cache, **variables)
+        return machine.start("prefetch", "w")
+
     try:
-        (cache / "other").write_bytes(bytes(85 << 20))
-        done = machine.start("prefetch", "w")
-        equal(code_of(done), "cache-incomplete")
-        contains(done.stderr, "leaves 16 % of its disk free, which is 16.0 MiB, and only 15.0 MiB are free")
+        for free, reserve, cluster in (15, 16, "127.0.0.1"), (4, 5, ""):
+            done = prefetch(free, KUBERNETES_SERVICE_HOST=cluster)
+            equal(code_of(done), "cache-incomplete")
+            contains(done.stderr, f"it leaves {reserve}.0 MiB of its disk free, and only {free}.0 MiB are free")
+        done = prefetch(10)
+        equal(done.returncode, 0, done.stderr)
     finally:
         run("umount", "--lazy", cache)
 

@@ -201,10 +201,9 @@ static char *describe_shortage(const struct cache_status *status)
         return text_format("%s. Free space on its disk", strerror(status->number));
     if (shortage->reserve)
         return text_format(
-            "it leaves %d %% of its disk free, which is %s, and only %s are free for the next %s. "
-            "Free space, or move it to another disk (STASIS_CACHE, or storage.cache.hostPath of "
-            "the chart)",
-            CACHE_FREE_PERCENT, reserve, left, needed);
+            "it leaves %s of its disk free, and only %s are free for the next %s. Free space, or "
+            "move it to another disk (STASIS_CACHE, or storage.cache.hostPath of the chart)",
+            reserve, left, needed);
     if (shortage->needed > shortage->quota)
         return text_format("its quota is %s, and one part has %s. " RAISE_QUOTA, quota, needed);
     return text_format(

@@ -45,6 +45,11 @@ const char *cache_directory(const struct cache *cache);
 /* Returns the quota in bytes. Creates nothing. */
 uint64_t cache_quota(const struct cache *cache);
 
+/* Returns how many bytes must stay free on a file system of this size, when Stasis writes data that
+ * it could do without. That is 5 %, and at most 4 GiB. In a pod it is 16 %, because the kubelet
+ * begins to remove images and to evict pods at 15 %. */
+uint64_t cache_reserve(uint64_t file_system_bytes);
+
 /* Returns why the cache lacks something that this process or a child had for it, or NULL. The
  * caller frees the text. */
 char *cache_problem(const struct cache *cache);

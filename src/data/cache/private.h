@@ -17,8 +17,6 @@ enum cache_trouble {
     CACHE_UNSAFE,
 };
 
-enum { CACHE_FREE_PERCENT = 16 }; /* of the file system stay free: kubelet evicts pods below 15 */
-
 /* Why an entry has found no room, in bytes. */
 struct cache_shortage {
     atomic_uint_least64_t needed, in_use, quota;

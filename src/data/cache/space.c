@@ -10,6 +10,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -22,9 +23,12 @@
 #include "data/cache/private.h"
 
 #define LOCK_FILE "lock"
+#define RESERVE_MAXIMUM (UINT64_C(4) << 30)
 
 enum {
     QUOTA_PERCENT = 10,
+    RESERVE_PERCENT = 5,
+    POD_RESERVE_PERCENT = 16,
     LOCK_SECONDS = 10,
     LOCK_PAUSE_MSEC = 2,
     EVICTION_SURPLUS = 1 << 30, /* at most; it spares the next entries a search */
@@ -121,9 +125,18 @@ uint64_t cache_quota(const struct cache *cache)
     return choose_quota(cache, &fs);
 }
 
+uint64_t cache_reserve(uint64_t file_system_bytes)
+{
+    const char *cluster = getenv("KUBERNETES_SERVICE_HOST"); /* the kubelet sets it in every pod */
+
+    if (cluster && *cluster)
+        return file_system_bytes / 100 * POD_RESERVE_PERCENT;
+    return MIN(file_system_bytes / 100 * RESERVE_PERCENT, RESERVE_MAXIMUM);
+}
+
 static uint64_t choose_reserve(const struct statvfs *fs)
 {
-    return fs->f_blocks * fs->f_frsize / 100 * CACHE_FREE_PERCENT;
+    return cache_reserve(fs->f_blocks * fs->f_frsize);
 }
 
 /* Returns the most that all entries together may have now. */

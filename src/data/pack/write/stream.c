@@ -15,6 +15,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
+#include "data/cache/cache.h"
 #include "data/copy/engine.h"
 #include "data/copy/helper.h"
 #include "data/format/manifest.h"
@@ -29,7 +30,6 @@ enum {
     WAIT_MSEC_LAST = 16,       /* a writer that has waited for long has a slow packer */
     STORE_TRIAL_USEC = 250000, /* of waiting, before the disk is compared with the store */
     DISK_ADVANTAGE = 2,        /* it has to write the bytes and read them again */
-    FREE_PERCENT = 20,         /* of the file system stay free: kubelet evicts pods below 15 */
     PUNCH_BYTES = 16 << 20,
     MASK_BITS = 64,
     CACHE_LINE_BYTES = 64,
@@ -178,13 +178,17 @@ static bool disk_pays(struct streamed_shard *shard, int fd)
 {
     const uint64_t waited = clock_now_usec() - shard->waited_usec;
     struct statfs fs;
+    uint64_t reserve;
 
     if (waited < STORE_TRIAL_USEC ||
         (double)shard->disk_bytes * (double)waited <
             DISK_ADVANTAGE * (double)(shard->taken - shard->taken_then) * (double)shard->disk_usec)
         return false;
-    return fstatfs(fd, &fs) == 0 && fs.f_type != TMPFS_MAGIC &&
-           fs.f_bavail > fs.f_blocks / 100 * FREE_PERCENT;
+    if (fstatfs(fd, &fs) < 0 || fs.f_type == TMPFS_MAGIC)
+        return false;
+    /* A quarter more, because the other files of the snapshot are still to come. */
+    reserve = cache_reserve(fs.f_blocks * (uint64_t)fs.f_frsize);
+    return fs.f_bavail * (uint64_t)fs.f_frsize > reserve + reserve / 4;
 }
 
 /* Returns false if the writer has to wait. It never waits for a packer that needs more of the shard

@@ -543,6 +543,18 @@ static void settings_are_read(void **state)
     assert_string_equal(error.code, "store-setting");
 }
 
+static void only_a_pod_leaves_a_share_of_a_large_disk(void **state)
+{
+    const uint64_t gib = 1 << 30;
+
+    (void)state;
+    (void)setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1", 1);
+    assert_int_equal(cache_reserve(1000 * gib), 160 * gib);
+    (void)setenv("KUBERNETES_SERVICE_HOST", "", 1);
+    assert_int_equal(cache_reserve(1000 * gib), 4 * gib);
+    assert_int_equal(cache_reserve(100 * MIB), 5 * MIB);
+}
+
 #define SCENE_TEST(name) cmocka_unit_test_setup_teardown(name, begin_scene, end_scene)
 
 int main(void)
@@ -568,6 +580,7 @@ int main(void)
         SCENE_TEST(trimming_removes_what_no_snapshot_needs),
         SCENE_TEST(packs_of_a_checkpoint_are_kept),
         cmocka_unit_test(settings_are_read),
+        cmocka_unit_test(only_a_pod_leaves_a_share_of_a_large_disk),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -229,9 +229,8 @@ static char *make_directory_on_disk(void)
     struct statfs fs;
 
     assert_int_equal(statfs("/var/tmp", &fs), 0);
-    if ((fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC) ||
-        fs.f_bavail < fs.f_blocks / 5) {
-        print_message("/var/tmp is neither ext4 nor XFS, or has too little room for a cache\n");
+    if (fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC) {
+        print_message("/var/tmp is neither ext4 nor XFS\n");
         skip();
     }
     return mkdtemp(text_copy("/var/tmp/stasis-cache-XXXXXX"));

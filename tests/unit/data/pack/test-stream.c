@@ -204,8 +204,8 @@ static void test_the_disk_takes_what_a_silent_store_does_not(void **state)
     struct statfs fs;
 
     assert_int_equal(fstatfs(bench->writers[0].fd, &fs), 0);
-    if (fs.f_type == TMPFS_MAGIC || fs.f_bavail < fs.f_blocks / 4) {
-        print_message("/tmp is in memory, or has too little room\n");
+    if (fs.f_type == TMPFS_MAGIC) {
+        print_message("/tmp is in memory\n");
         skip();
     }
     start_writers(bench, &(struct stream_limits){.lead = LEAD, .spills = true});
