@@ -30,6 +30,16 @@ echo "{name}" >/proc/sys/kernel/hostname
 echo 1 >/proc/sys/net/ipv4/ip_forward
 """
 
+# An agent leaves 16 % of the file system of its cache free, which is more than the disk of this machine may have. This
+# one takes only the space that is used. It ends with the node's namespaces, as a local SSD in a cloud does.
+CACHE_DISK = """
+truncate --size 128G {here}/cache.img
+mkfs.ext4 -q -m 0 -N 65536 -O ^has_journal,^resize_inode,sparse_super2 {here}/cache.img
+mkdir -p /var/lib/stasis-agent/cache
+mount -o loop,discard,noinit_itable {here}/cache.img /var/lib/stasis-agent/cache
+rm {here}/cache.img
+"""
+
 
 class Node(Host):
     def __init__(self, cluster, number):
@@ -39,9 +49,10 @@ class Node(Host):
         self.address = control.node_address(number)
         self.programs = cluster.programs
         directory = cluster.directory / self.name
+        setup = SETUP if self.programs.bin else SETUP + CACHE_DISK  # a kit measures the real disk
         super().__init__(directory, f"/{cluster.name}/{self.name}",
                          self.programs.environment(directory), ["net", "mount", "uts"],
-                         SETUP.format(here=directory, name=self.name))
+                         setup.format(here=directory, name=self.name))
         self.containerd = Daemon(self, "containerd")
         self.kubelet = Daemon(self, "kubelet")
         self.proxy = Daemon(self, "kube-proxy")
