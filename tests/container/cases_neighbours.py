@@ -13,12 +13,12 @@ import tarfile
 import threading
 
 import craft
-import fault_tools
 import machine
 from cases_shapes import usual
 from lab import Restored, inside
 
 from harness import equal, expect
+from harness.fault_points import stopped_at
 
 HOLDS_A_FILE = "import time; f = open('/tmp/open', 'w'); print('ready', flush=True); time.sleep(100000)"
 TOKEN = "var/run/secrets/kubernetes.io/serviceaccount"
@@ -236,12 +236,8 @@ def two_restores_on_a_volume(case):
                    "STASIS_FAULT": "restore-restored:stop"}
     with subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True) as slow:
-        try:
-            machine.wait_until(lambda: fault_tools.is_stopped(slow.pid) or slow.poll() is not None,
-                               "the first restore to be under way")
+        with stopped_at(slow, "restore-restored"):
             copies = [case.restore(second)]
-        finally:
-            slow.send_signal(signal.SIGCONT)
         text = slow.communicate(timeout=60)[0]
     equal(slow.returncode, 0, text)
     answer = json.loads(text)

@@ -32,6 +32,7 @@ import machine  # noqa: E402
 from fault_containers import SETTLE_TIMEOUT, Captured, Setup, Target, answer_of  # noqa: E402
 from fault_tools import kill, tree_of  # noqa: E402
 from harness import Failure, Report, alive, check, tiers, wait_until  # noqa: E402
+from harness.fault_points import stopped_at  # noqa: E402
 
 POINTS = HERE.parents[1] / "src/base/basic/fault-points.def"
 EXIT_DAMAGED = 4
@@ -446,9 +447,8 @@ class Suite:
         source.note()
         # Others fill the disk after preflight, which would refuse the checkpoint.
         running = setup.start("checkpoint", *source.selection, *options, fault="capture-stage:stop")
-        wait_until(lambda: fault_tools.is_stopped(running.pid), "a checkpoint after its preflight")
-        full.resize(full.used() + int(size * part))
-        os.kill(running.pid, signal.SIGCONT)
+        with stopped_at(running.process, "capture-stage"):
+            full.resize(full.used() + int(size * part))
         done = running.wait()
         full.resize("1g")
         check(done.status != 0 and done.code == "disk-full", f"expected code disk-full: {done}")

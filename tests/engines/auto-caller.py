@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """To its caller, `snapshotctl run --auto` is the program, whatever goes wrong in Stasis (docs/reference/flag.md)."""
-import contextlib
 import json
-import os
 import shlex
 import shutil
 import signal
@@ -11,11 +9,11 @@ import subprocess
 import sys
 
 import pytest
-from auto_start import (PORT, Start, await_stopped_attempt, expect_restored, expect_saved, expect_unsaved, request,
-                        running, serve_once, vllm)
+from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, serve_once, vllm
 
-from harness import (SOURCE, alive, check, children, contains, equal, namespaces, program, read, run, stores, tree,
+from harness import (SOURCE, alive, check, contains, equal, namespaces, program, read, run, stores, tree,
                      wait_until)
+from harness.fault_points import is_pending, stopped_at
 from harness.processes import kill_at_once
 
 pytestmark = pytest.mark.usefixtures("own_network")
@@ -130,11 +128,10 @@ def test_the_port_is_closed_until_the_program_is_saved_or_checked(machine):
     with socket.create_server(("127.0.0.2", PORT)):
         for fault in ("hooks-warm", "hooks-copy-awake"):
             start = Start(machine, vllm(), variables={"STASIS_FAULT": f"{fault}:stop"})
-            attempt = await_stopped_attempt(start.process)
-            contains(run("ss", "-Hltn", f"sport = {PORT}").stdout, f"127.0.0.1:{PORT}")
-            equal(request("/health"), None, f"the answer at {fault}")
-            socket.create_connection(("127.0.0.2", PORT)).close()  # another program
-            os.kill(attempt, signal.SIGCONT)
+            with stopped_at(start.process, fault):
+                contains(run("ss", "-Hltn", f"sport = {PORT}").stdout, f"127.0.0.1:{PORT}")
+                equal(request("/health"), None, f"the answer at {fault}")
+                socket.create_connection(("127.0.0.2", PORT)).close()  # another program
             start.text()
             equal(start.stop(), 0)
 
@@ -143,9 +140,8 @@ def test_a_second_start_on_the_port_does_not_hurt_the_first(machine):
     first = Start(machine, vllm())
     first.line()
     second = Start(machine, vllm(), variables={"STASIS_FAULT": "run-start:stop"})
-    second.wait_for(lambda: ") T " in read(f"/proc/{second.process.pid}/stat"), "its cold start")
-    first.text()
-    second.process.send_signal(signal.SIGCONT)
+    with stopped_at(second.process, "run-start"):
+        first.text()
     equal(second.process.wait(), 1, "the status of an engine whose port is taken")
     contains(second.line(), f"{PORT} [address-taken]. Stop the program that has it")
     for _ in range(3):
@@ -171,9 +167,11 @@ def test_a_taken_name_is_refused(machine):
 def test_a_start_that_may_have_had_clients_is_not_saved(machine):
     for _ in range(3):  # no reason to back off
         with socket.create_server(("127.0.0.1", PORT), reuse_port=True):
-            start = start_answering(machine, None, "'new'")
-            start.wait_for(lambda start=start: read(start.output), "its listener")
-            socket.create_connection(("127.0.0.1", PORT)).close()
+            start = start_answering(machine, None, "'new'", variables={"STASIS_FAULT": "auto-waiting:stop"})
+            with stopped_at(start.process, "auto-waiting") as attempt:  # else it might be saved before the client comes
+                start.wait_for(lambda start=start: read(start.output), "its listener")
+                socket.create_connection(("127.0.0.1", PORT)).close()
+                wait_until(lambda attempt=attempt: is_pending(attempt, signal.SIGTERM), "SIGTERM for the save")
         contains(start.line(), f"Not saved: Another program shares port {PORT}", "[source-no-gate]")
         equal(request("/"), (200, '"new"'))
         start.stop()
@@ -284,19 +282,17 @@ def test_sigterm_ends_a_start_at_any_stage(machine):
     (machine.folder / "loading").unlink()
 
     start = Start(machine, command, variables={"STASIS_FAULT": "capture-publish:stop"})
-    attempt = await_stopped_attempt(start.process)
-    start.text()
-    start.process.terminate()
-    wait_until(lambda: not running(machine), "the end of the program")
-    os.kill(attempt, signal.SIGCONT)
+    with stopped_at(start.process, "capture-publish"):
+        start.text()
+        start.process.terminate()
+        wait_until(lambda: not running(machine), "the end of the program")
     equal(start.process.wait(), 0)
     contains(start.line(), ", and saved ")
 
     start = Start(machine, command, variables={"STASIS_FAULT": "restore-restored:stop"})
-    attempt = await_stopped_attempt(start.process)
-    start.process.terminate()
-    wait_until(lambda: "ShdPnd:\t0000000000004000" in read(f"/proc/{attempt}/status"), "SIGTERM for the restore")
-    os.kill(attempt, signal.SIGCONT)
+    with stopped_at(start.process, "restore-restored") as attempt:
+        start.process.terminate()
+        wait_until(lambda: is_pending(attempt, signal.SIGTERM), "SIGTERM for the restore")
     equal(start.process.wait(), -signal.SIGTERM)
     equal(running(machine), [])
     expect_restored(machine, command)
@@ -313,13 +309,10 @@ MOMENTS = ["run-start", "run-record", "hooks-warm", "hooks-prepared", "capture-c
 def test_the_start_after_a_killed_one_serves(machine, moment, killed):
     command = vllm("--test-gpu")
     start = Start(machine, command, variables={"STASIS_FAULT": f"{moment}:stop"})
-    stopped = start.wait_for(lambda: next((pid for pid in [start.process.pid, *children(start.process.pid)]
-                                           if ") T " in read(f"/proc/{pid}/stat")), None), f"the moment {moment}")
-    processes = tree(start.process.pid)
-    kill_at_once(processes if killed == "all" else processes[:1])
-    start.process.wait()
-    with contextlib.suppress(ProcessLookupError):
-        os.kill(stopped, signal.SIGCONT)
+    with stopped_at(start.process, moment):
+        processes = tree(start.process.pid)
+        kill_at_once(processes if killed == "all" else processes[:1])
+        start.process.wait()
     following = Start(machine, command)
     following.line()
     following.text()
@@ -422,10 +415,9 @@ def test_a_job_that_ends_during_its_save_runs_once(machine):
     (machine.folder / "profile.yaml").write_text(f"ready: [{{file: {{path: {machine.folder}/loaded}}}}]")
     start = Start(machine, ["sh", "-c", ": >loaded; until [ -e go ]; do sleep 0.01; done; echo result"],
                   "--profile", "profile.yaml", variables={"STASIS_FAULT": "hooks-prepared:stop"})
-    attempt = await_stopped_attempt(start.process)
-    (machine.folder / "go").touch()
-    wait_until(lambda: not running(machine), "the end of the job")
-    os.kill(attempt, signal.SIGCONT)
+    with stopped_at(start.process, "hooks-prepared"):
+        (machine.folder / "go").touch()
+        wait_until(lambda: not running(machine), "the end of the job")
     equal((start.process.wait(), read(start.output)), (0, "result\n"))
 
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """`snapshotctl run --auto` notifies systemd when the program answers, whichever way it starts (docs/reference/flag.md).
 The test takes the place of systemd; vm/services.py has the real one."""
-import os
 import shutil
 import signal
 import socket
@@ -12,6 +11,7 @@ import pytest
 from auto_start import PORT, QUESTION, Start, request, vllm
 
 from harness import alive, check, contains, equal, namespaces, program, read, run, tree, wait_until
+from harness.fault_points import stopped_at
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -68,11 +68,6 @@ def manager_of_machine(machine):
         yield manager
 
 
-def await_stopped_child(start):
-    return start.wait_for(lambda: [pid for pid in tree(start.process.pid) if ") T " in read(f"/proc/{pid}/stat")],
-                          "a stopped attempt")[0]
-
-
 def test_systemd_is_notified_when_the_port_opens(machine):
     # The program prints the variable, whose value is not part of the snapshot's id.
     command = ["sh", "-c", 'echo "${NOTIFY_SOCKET-unset}"; exec "$@"', "sh", *vllm()]
@@ -80,9 +75,8 @@ def test_systemd_is_notified_when_the_port_opens(machine):
                              (str(machine.folder / "streams/notify"), "hooks-copy-awake", "restored auto-")):
         with Manager(machine, name) as manager:
             start = manager.start(command, "--engine", "vllm", variables={"STASIS_FAULT": f"{fault}:stop"})
-            attempt = await_stopped_child(start)
-            equal(manager.find(""), ["EXTEND_TIMEOUT_USEC=9000000000"], "the messages while the port is closed")
-            os.kill(attempt, signal.SIGCONT)
+            with stopped_at(start.process, fault):
+                equal(manager.find(""), ["EXTEND_TIMEOUT_USEC=9000000000"], "the messages while the port is closed")
             manager.await_ready()
             contains(start.line(), way)
             manager.stop()
@@ -91,9 +85,8 @@ def test_systemd_is_notified_when_the_port_opens(machine):
 
 def test_systemd_does_not_wait_for_the_snapshot(manager):
     start = manager.start(vllm(), variables={"STASIS_FAULT": "capture-publish:stop"})
-    attempt = await_stopped_child(start)
-    manager.await_ready()
-    os.kill(attempt, signal.SIGCONT)
+    with stopped_at(start.process, "capture-publish"):
+        manager.await_ready()
     contains(start.line(), ", and saved ")
     manager.stop()
 

@@ -11,9 +11,10 @@ import subprocess
 import termios
 
 import pytest
-from auto_start import PORT, await_stopped_attempt, request, running
+from auto_start import PORT, request, running
 
 from harness import children, contains, equal, program, read, wait_until
+from harness.fault_points import await_stop
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -306,7 +307,7 @@ signal.sigwait([signal.SIGHUP])
         if way == "cold":
             await_log(machine, "loads")
             process.send_signal(signal.SIGHUP)
-        attempt = await_stopped_attempt(process)
+        attempt = await_stop(process, moment)
         process.send_signal(signal.SIGUSR1)
         wait_until(lambda pid=process.pid: "ShdPnd:\t0000000000000000" in read(f"/proc/{pid}/status"), "its receipt")
         if way == "cold":

@@ -7,7 +7,7 @@ import json
 import re
 import subprocess
 
-from harness import check, children, contains, equal, program, read, run, safetensors, wait_until
+from harness import check, contains, equal, program, read, run, safetensors, wait_until
 
 PORT = 31050
 QUESTION = {"prompt": "The capital of France is", "max_tokens": 2, "temperature": 0}
@@ -45,15 +45,6 @@ def flip_memory(machine):
     """Damages the only snapshot."""
     largest = max(machine.folder.glob("store/auto-*/versions/*/**/*"), key=lambda path: path.stat().st_size)
     safetensors.flip(largest, largest.stat().st_size // 2)
-
-
-def await_stopped_attempt(process):
-    """Returns the child that a fault point has stopped."""
-    def find():
-        check(process.poll() is None, f"expected a stopped child, seen status {process.returncode}")
-        return next((pid for pid in children(process.pid) if ") T " in read(f"/proc/{pid}/stat")), None)
-
-    return wait_until(find, "a stopped child")
 
 
 def request(path, body=None, port=PORT, host="127.0.0.1"):

@@ -13,6 +13,7 @@ import pytest
 from engine_server import Server, engine
 
 from harness import alive, check, children, contains, equal, read, wait_until
+from harness.fault_points import await_stop, is_stopped
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -66,17 +67,12 @@ def fails(machine, *arguments, status=FAILED, fault=None):
     return re.search(r"^\s*code: (\S+)$", done.stderr, re.MULTILINE)[1], done.stdout + done.stderr
 
 
-def is_stopped(pid):
-    return read(f"/proc/{pid}/stat").rpartition(")")[2].split()[0] == "T"
-
-
 def run_until(machine, point, *arguments):
     """The command, in a process group of its own and stopped at a fault point."""
     process = subprocess.Popen(machine.command(*arguments), start_new_session=True, stdin=subprocess.DEVNULL,
                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
                                env={**machine.environment, "STASIS_FAULT": f"{point}:stop"})
-    wait_until(lambda: process.poll() is not None or is_stopped(process.pid), point)
-    equal(process.poll(), None, f"the status at {point}")
+    await_stop(process, point)
     return process
 
 

@@ -126,7 +126,7 @@ def test_a_changed_file_is_refused_by_name(machine):
     contains(reader.restore("--any-files"), "keys has changed since the workload read it [file-differs]")
     reader.shell("rm -r keys pkg")
     equal(reader.restore(), "", "the notes of a target without the files")
-    equal(find_recorders(machine), [], "recorders after the end of their workloads")
+    wait_until(lambda: not find_recorders(machine), "the recorders to end with their workloads")
 
 
 def test_without_an_engine_a_change_is_a_note(machine):

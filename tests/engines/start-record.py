@@ -15,6 +15,7 @@ from auto_start import Start, expect_restored, expect_saved, expect_unsaved, vll
 from python_server import server, write
 
 from harness import check, contains, equal, run, wait_until
+from harness.fault_points import is_stopped
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -39,6 +40,15 @@ def find_recorder(machine):
             if name == b"stasis-recorder\n" and bytes(machine.folder) in arguments:
                 return process
     return None
+
+
+@contextlib.contextmanager
+def stopped_recorder(machine):
+    """Like stopped_at(), for a process that is not below the command."""
+    recorder = int(wait_until(lambda: find_recorder(machine), "the recorder").name)
+    wait_until(lambda: is_stopped(recorder), "the recorder at its fault point")
+    yield
+    os.kill(recorder, signal.SIGCONT)
 
 
 # What is there first, what the start does, the change, and what the line says.
@@ -279,8 +289,8 @@ def test_a_start_whose_recorder_is_late_is_not_saved(machine, home):
     shell(home, "mkfifo go")
     start = Start(machine, *server(machine, "read('go')", "''"), cwd=home,
                   variables={"STASIS_FAULT": "recorder-begin:stop"})
-    with open(home / "go", "w", encoding="ascii"):
-        os.kill(int(find_recorder(machine).name), signal.SIGCONT)
+    with open(home / "go", "w", encoding="ascii"), stopped_recorder(machine):
+        pass
     contains(start.line(), "Not saved: The recorder was not ready", "[reads-unknown]")
 
 
@@ -302,15 +312,13 @@ def test_a_start_without_a_complete_record_is_not_saved(machine, home, cause):
 @pytest.mark.long(but=["outrun"])
 @pytest.mark.parametrize("loss", ["killed", "outrun"])
 def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
-    shell(home, "mkfifo go done")
-    lookups = "read('go'); [os.access('x', 0) for _ in range(250000)]; read('done')"
-    start = Start(machine, *server(machine, lookups, "''"), cwd=home)
-    with open(home / "go", "w", encoding="ascii"):
-        recorder = int(find_recorder(machine).name)
-        os.kill(recorder, signal.SIGKILL if loss == "killed" else signal.SIGSTOP)
-    with open(home / "done", "w", encoding="ascii"):
-        if loss == "outrun":
-            os.kill(recorder, signal.SIGCONT)
+    shell(home, "mkfifo done")
+    lookups = "[os.access('x', 0) for _ in range(250000)]; read('done')" if loss == "outrun" else ""
+    start = Start(machine, *server(machine, lookups, "''"), cwd=home,
+                  variables={"STASIS_FAULT": "recorder-ready:" + ("stop" if loss == "outrun" else "kill")})
+    if loss == "outrun":
+        with open(home / "done", "w", encoding="ascii"), stopped_recorder(machine):
+            pass
     contains(start.line(), "does not answer" if loss == "killed" else "faster than Stasis", "[reads-unknown]")
     equal((start.text(), machine.must("list")["snapshots"]), ("", []))
 
@@ -321,16 +329,13 @@ def test_a_start_whose_recorder_fails_is_not_saved(machine, home, loss):
                          ids=["untouched", "replaced", "rewritten"])
 def test_a_start_may_set_the_owner_of_a_file_that_it_has_opened(machine, home, change, line):
     """As SQLite does, if it runs as root. The recorder looks at the file only afterwards."""
-    shell(home, "mkfifo go opened changed done; echo a > log; echo b > other; touch -d yesterday log other")
-    steps = ("read('go'); log = os.open('log', os.O_RDWR); read('opened'); read('changed'); import time; "
+    shell(home, "mkfifo opened changed done; echo a > log; echo b > other; touch -d yesterday log other")
+    steps = ("log = os.open('log', os.O_RDWR); read('opened'); read('changed'); import time; "
              "time.sleep(0.3); os.fchown(log, 0, 0); os.close(log); os.fchown(os.pipe()[0], 0, 0); read('done')")
-    start = Start(machine, *server(machine, steps, "''"), cwd=home)
-    with open(home / "go", "w", encoding="ascii"):
-        recorder = int(find_recorder(machine).name)
-        os.kill(recorder, signal.SIGSTOP)
-    # The pauses give the three steps different times, which come from a coarse clock.
-    shell(home, f": > opened; sleep 0.1; {change}; : > changed; : > done")
-    os.kill(recorder, signal.SIGCONT)
+    start = Start(machine, *server(machine, steps, "''"), cwd=home, variables={"STASIS_FAULT": "recorder-ready:stop"})
+    with stopped_recorder(machine):
+        # The pauses give the three steps different times, which come from a coarse clock.
+        shell(home, f": > opened; sleep 0.1; {change}; : > changed; : > done")
     contains(start.line(), line)
 
 

@@ -4,6 +4,7 @@
   checks       comparisons that say what was expected and what was seen
   waiting      conditions that have to become true before a deadline
   processes    the process table, and commands that run to their end
+  fault_points a process that stands still at a named step, while a test looks at it
   programs     what the build directory has, by its path in it
   snapshotctl  the program under test, its JSON, and the workloads that it starts
   manual       the commands of a page, and a shell that runs them

@@ -9,7 +9,8 @@ import subprocess
 
 import pytest
 
-from harness import contains, equal, program, read, tree, wait_until
+from harness import contains, equal, program, tree
+from harness.fault_points import stopped_at
 from harness.plugin import needs_root
 from harness.processes import arguments_of
 from harness.snapshotctl import COMMAND_TIMEOUT, Snapshotctl
@@ -30,12 +31,9 @@ def expect_explained(product, point, number, log, *arguments):
     with subprocess.Popen([product.program, "--root", product.root, "--json", *arguments], text=True,
                           env={**os.environ, "STASIS_FAULT": f"{point}:stop"}, stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as running:
-        try:
-            wait_until(lambda: "(stopped)" in read(f"/proc/{running.pid}/status"), point)
+        with stopped_at(running, point):
             os.kill(next(pid for pid in tree(running.pid) if re.search("criu.* (dump|restore)", arguments_of(pid))),
                     number)
-        finally:
-            running.send_signal(signal.SIGCONT)
         error = json.loads(running.communicate(timeout=COMMAND_TIMEOUT)[0])["error"]
     equal(error["code"], "criu-died", error["message"])
     contains(error["message"], f"CRIU ended by signal {int(number)} (", "(logs: ")

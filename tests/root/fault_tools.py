@@ -100,12 +100,6 @@ def state_of_task(task):
     return fields["State"][0], fields["TracerPid"], fields["SigBlk"], fields["SigCgt"]
 
 
-def is_stopped(pid):
-    """All of its threads, which stop one after the other: each could still receive a signal."""
-    return all(status_of(task)["State"][0] == "T"
-               for task in pathlib.Path(f"/proc/{pid}/task").iterdir())
-
-
 def mappings_of(pid):
     """All but the heap and stacks, which grow: an injected one would be among them."""
     found = []

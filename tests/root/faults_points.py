@@ -5,10 +5,11 @@ import pathlib
 import shutil
 import signal
 
-from fault_tools import KindSource, is_stopped, kill
+from fault_tools import KindSource, kill
 from fault_track import HOWS, Track, fault_of, points_of
 
 from harness import check, wait_until
+from harness.fault_points import is_stopped, stopped_at
 
 EXIT_REFUSED = 3
 
@@ -79,11 +80,10 @@ class OrderTrack(Track):
         source.kind = "threads"
         source.start()
         running = setup.start("checkpoint", source.name, *options, fault="capture-freeze:stop")
-        wait_until(lambda: is_stopped(running.pid), "a checkpoint that has not frozen it yet")
-        os.kill(source.pid, signal.SIGSTOP)  # so that it can't receive what it is sent
-        wait_until(lambda: is_stopped(source.pid), "a source that stands still")
-        os.kill(source.pid, signal.Signals[name])
-        os.kill(running.pid, signal.SIGCONT)
+        with stopped_at(running.process, "capture-freeze"):
+            os.kill(source.pid, signal.SIGSTOP)  # so that it can't receive what it is sent
+            wait_until(lambda: is_stopped(source.pid), "a source that stands still")
+            os.kill(source.pid, signal.Signals[name])
         done = running.wait()
         check(done.code == "workload-ending" and name in done.message,
                f"expected it to be refused: {done}")

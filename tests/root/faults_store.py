@@ -8,10 +8,11 @@ import signal
 import struct
 import subprocess
 
-from fault_tools import BulkSource, is_stopped, reseal, rewrite_manifest
+from fault_tools import BulkSource, reseal, rewrite_manifest
 from fault_track import Track
 
-from harness import Failure, check, wait_until
+from harness import Failure, check
+from harness.fault_points import stopped_at
 
 EXIT_DAMAGED = 4
 EXIT_REFUSED = 3
@@ -60,9 +61,8 @@ class DiskFullTrack(Track):
         source.note()
         # Others fill the disk after preflight, which would refuse the checkpoint.
         running = setup.start("checkpoint", *source.selection, *options, fault="capture-stage:stop")
-        wait_until(lambda: is_stopped(running.pid), "a checkpoint after its preflight")
-        self.resize(before + int(self.bytes * part))
-        os.kill(running.pid, signal.SIGCONT)
+        with stopped_at(running.process, "capture-stage"):
+            self.resize(before + int(self.bytes * part))
         done = running.wait()
         self.resize("1g")
         check(done.status not in (0, -signal.SIGKILL) and done.code == "disk-full",

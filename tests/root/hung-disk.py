@@ -12,6 +12,7 @@ import pytest
 from scripts import Case
 
 from harness import Skip, contains, equal, read, tree, wait_until
+from harness.fault_points import await_stop
 from harness.plugin import needs_root
 
 WORKLOAD = pathlib.Path(__file__).resolve().parent / "bulk-workload.py"
@@ -57,7 +58,7 @@ def test_source_continues_while_the_disk_hangs(code):
             [case.product.program, "--root", case.product.root, "--store", store, "checkpoint", "w",
              "--timeout", "600" if code == "interrupted" else "20"],
             env={**os.environ, "STASIS_FAULT": "capture-seal:stop"}, stderr=subprocess.PIPE, text=True)
-        wait_until(lambda: ") T " in read(f"/proc/{command.pid}/stat"), "the fault point")
+        await_stop(command, "capture-seal")
         with frozen(lower):  # the disk of the store is a file there
             command.send_signal(signal.SIGCONT)
             if code == "interrupted":
@@ -92,11 +93,11 @@ def silent_server(point):
             LIBC.umount2(point.encode(), 2)  # MNT_DETACH
 
 
-def stopped_at(case, point, *arguments):
+def run_until(case, point, *arguments):
     command = subprocess.Popen([case.product.program, "--root", case.product.root, *arguments],
                                env={**os.environ, "STASIS_FAULT": f"{point}:stop"},
                                stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-    wait_until(lambda: ") T " in read(f"/proc/{command.pid}/stat"), "the fault point")
+    await_stop(command, point)
     return command
 
 
@@ -116,7 +117,7 @@ def test_file_server_that_hangs(case):
     ("capture-files", "600", "file-server-hung")])
 def test_file_server_that_hangs_later(case, point, timeout, code):
     source = case.start()
-    command = stopped_at(case, point, "checkpoint", "w", "--timeout", timeout)
+    command = run_until(case, point, "checkpoint", "w", "--timeout", timeout)
     with silent_server(case.files):
         command.send_signal(signal.SIGCONT)
         if timeout == "600":
@@ -141,8 +142,7 @@ def test_source_continues_while_a_killed_command_waits(case):
     # Even SIGKILL does not end a wait for a frozen file system.
     with loop_disk(pathlib.Path(case.directory), "256M") as store:
         source = case.start()
-        command = stopped_at(case, "capture-publish", "--store", store, "checkpoint", "w",
-                             "--timeout", "10")
+        command = run_until(case, "capture-publish", "--store", store, "checkpoint", "w", "--timeout", "10")
         with frozen(store):
             command.send_signal(signal.SIGCONT)
             source.expect(1)

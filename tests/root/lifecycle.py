@@ -18,6 +18,7 @@ import tempfile
 import pytest
 
 from harness import contains, equal, program, wait_until
+from harness.fault_points import await_stop, is_stopped, stopped_at
 from harness.plugin import needs_root
 from harness.processes import alive, all_pids, arguments_of, paths_of, read, tree
 from harness.snapshotctl import COMMAND_TIMEOUT, Log, Snapshotctl, expect_gone
@@ -53,10 +54,6 @@ def refuse_slow_filters():
     number = library.seccomp_syscall_resolve_name(b"seccomp")
     if library.seccomp_rule_add_array(filters, 0x50001, number, 3, rules) or library.seccomp_load(filters):
         raise OSError("no filter")
-
-
-def is_stopped(pid):
-    return "(stopped)" in read(f"/proc/{pid}/status")
 
 
 def start(product):
@@ -403,13 +400,10 @@ def killed_criu(product, fault, codes, *options):
     command = [SNAPSHOTCTL, "--root", product.root, "checkpoint", "w", *options]
     with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": f"{fault}:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
-        try:
-            wait_until(lambda: is_stopped(running.pid), "the end of the dump")
+        with stopped_at(running, fault):
             criu = next(pid for pid in tree(running.pid) if re.search("criu.*dump", arguments_of(pid)))
             os.kill(criu, signal.SIGKILL)
             yield
-        finally:
-            os.kill(running.pid, signal.SIGCONT)
         equal(re.findall(r"code: (\S+)", running.communicate()[1].decode()), codes)
 
 
@@ -457,11 +451,8 @@ def stopped_checkpoint(product):
     command = [SNAPSHOTCTL, "--root", product.root, "checkpoint", "w"]
     with subprocess.Popen(command, env={**os.environ, "STASIS_FAULT": "capture-frozen:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
-        try:
-            wait_until(lambda: is_stopped(running.pid), "the end of the dump")
+        with stopped_at(running, "capture-frozen"):
             yield running
-        finally:
-            os.kill(running.pid, signal.SIGCONT)
         equal((running.wait(60), running.stderr.read().count(b"code:")), (0, 0))
 
 
@@ -492,7 +483,7 @@ def test_a_process_that_was_stopped_twice_keeps_its_signals(product):
     workload = product.run("w", [], [sys.executable, "-c", HANDLER])
     workload.wait_ready()
     os.kill(workload.pid, signal.SIGSTOP)
-    wait_until(lambda: all(map(is_stopped, os.listdir(f"/proc/{workload.pid}/task"))), "a stopped process")
+    wait_until(lambda: is_stopped(workload.pid), "a stopped process")
     for number in signal.SIGUSR1, signal.SIGSTOP:
         os.kill(workload.pid, number)
     product.checkpoint("w", "--leave-running")
@@ -514,12 +505,9 @@ def test_a_process_is_killed_while_its_memory_is_restored(product):
     with subprocess.Popen([SNAPSHOTCTL, "--root", product.root, "restore", "w", "--detach", "--timeout", "100"],
                           env={**os.environ, "STASIS_FAULT": "restore-restored:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
-        try:
-            wait_until(lambda: is_stopped(running.pid), "the restored processes")
+        with stopped_at(running, "restore-restored"):
             child, = children()
             os.kill(child, signal.SIGKILL)
-        finally:
-            running.send_signal(signal.SIGCONT)
         contains(running.communicate()[1], "code: restored-killed")
     product.restore("w")
 
@@ -544,16 +532,12 @@ def test_a_connection_that_is_accepted_soon(product):
     with subprocess.Popen([SNAPSHOTCTL, "--root", product.root, "checkpoint", "w"],
                           env={**os.environ, "STASIS_FAULT": "capture-check:stop"},
                           stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as running:
-        def has_stopped():
-            return is_stopped(running.pid) or running.poll() is not None
-
         try:
-            wait_until(has_stopped, "the first attempt")
+            await_stop(running, "capture-check")
             running.send_signal(signal.SIGCONT)
-            wait_until(has_stopped, "the second attempt")
-            os.kill(workload.pid, signal.SIGUSR1)
-            wait_until(lambda: "accepted" in workload.log.text(), "the connection")
-            running.send_signal(signal.SIGCONT)
+            with stopped_at(running, "capture-check"):  # the second attempt
+                os.kill(workload.pid, signal.SIGUSR1)
+                wait_until(lambda: "accepted" in workload.log.text(), "the connection")
             message = running.communicate()[1].decode()
         finally:
             running.kill()

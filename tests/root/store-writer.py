@@ -7,20 +7,16 @@ writer for ever: no command may wait with it."""
 import contextlib
 import os
 import pathlib
-import signal
 import subprocess
 
 import pytest
 
-from harness import Failure, program, read, wait_until
+from harness import Failure, program
+from harness.fault_points import stopped_at
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl
 
 FAILED = {1, 4}
-
-
-def state_of(pid):
-    return read(f"/proc/{pid}/stat").rpartition(")")[2].split()[0]
 
 
 def files_of(place):
@@ -70,9 +66,8 @@ def interrupted(tool, point, change, *words):
         [tool.program, "--root", tool.root, "--progress", "none", *words],
         env={**os.environ, "STASIS_FAULT": f"{point}:stop"}, stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-    wait_until(lambda: state_of(running.pid) in "TZ", f"it to stand still at {point}")
-    change()
-    running.send_signal(signal.SIGCONT)
+    with stopped_at(running, point):
+        change()
     try:
         return running.communicate(timeout=60)[1], running.returncode
     except subprocess.TimeoutExpired:

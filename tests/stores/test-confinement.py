@@ -6,6 +6,7 @@ import pathlib
 import re
 import select
 import shutil
+import signal
 import socket
 import socketserver
 import threading
@@ -16,7 +17,8 @@ from machine import code_of, find_transfer
 from s3_client import Client, failure_of, variables_of
 from s3_mocks import BUCKET, S3, Issuer
 
-from harness import contains, equal, program, read, run, stores
+from harness import contains, equal, program, read, run, stores, wait_until
+from harness.fault_points import is_stopped
 from harness.plugin import needs_root
 
 pytestmark = needs_root
@@ -86,9 +88,15 @@ def test_its_root_is_empty(s3):
 
 
 def memory_of(pid):
-    with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:
-        return b"".join(os.pread(memory.fileno(), int(end, 16) - int(start, 16), int(start, 16))
-                        for start, end in re.findall(r"(?m)^(\w+)-(\w+) rw-p", read(f"/proc/{pid}/maps")))
+    """It is stopped meanwhile, because a thread that ends takes mappings with it."""
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: is_stopped(pid), "a stop")
+        with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:
+            return b"".join(os.pread(memory.fileno(), int(end, 16) - int(start, 16), int(start, 16))
+                            for start, end in re.findall(r"(?m)^(\w+)-(\w+) rw-p", read(f"/proc/{pid}/maps")))
+    finally:
+        os.kill(pid, signal.SIGCONT)
 
 
 def test_its_memory_has_no_key_of_another_profile(s3, folder):

@@ -7,9 +7,10 @@ import signal
 import stat
 
 import pytest
-from machine import code_of, find_transfer
+from machine import code_of
 
 from harness import contains, equal, expect, run, stores, wait_until
+from harness.fault_points import await_stop
 from harness.plugin import needs_root
 
 pytestmark = needs_root
@@ -77,9 +78,9 @@ def test_links_in_the_folder_are_not_followed(machine, store, folder):
 def test_gc_removes_what_a_killed_writer_has_left(machine, store, folder):
     machine.store = []
     machine.save(megabytes=4)
-    copy = machine.begin("copy", folder / "root", store.url, "--rate", "1K")
-    wait_until(lambda: store.tags() and store.objects(), "a file that is being written")
-    transfer = find_transfer(copy)
+    machine.variables["STASIS_FAULT"] = "transfer-written:stop"
+    copy = machine.begin("copy", folder / "root", store.url)
+    transfer = await_stop(copy, "transfer-written")
     os.kill(transfer, signal.SIGKILL)  # first, or it would remove the file when its owner ends
     copy.kill()
     copy.wait()

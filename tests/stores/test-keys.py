@@ -15,7 +15,8 @@ import tempfile
 import pytest
 from machine import WORKLOAD, code_of
 
-from harness import contains, equal, expect, program, read, run, stores, wait_until
+from harness import contains, equal, expect, program, run, stores
+from harness.fault_points import await_stop
 from harness.plugin import needs_root
 
 pytestmark = needs_root
@@ -260,7 +261,7 @@ def test_a_group_meets_on_an_encrypted_board(site, machine):
 
     members = [machine.start_workload(f"lost{rank}", 1) for rank in range(2)]
     other, going = begin("lost", 0), begin("lost", 1, STASIS_FAULT="capture-frozen:stop")
-    wait_until(lambda: read(f"/proc/{going.pid}/stat").rpartition(") ")[2][0] == "T", "a stop")
+    await_stop(going, "capture-frozen")
     texts = [site.store.document(tag)["annotations"]["stasis.text"] for tag in site.store.tags()
              if re.fullmatch(r"_board\..*\.entry", tag)]
     expect(texts and all(re.fullmatch("[0-9a-f]{16}:[A-Za-z0-9+/=]+", text) for text in texts), "encrypted entries")

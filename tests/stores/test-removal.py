@@ -3,13 +3,13 @@
 import json
 import os
 import pathlib
-import signal
 import subprocess
 import threading
 
 import pytest
 
 from harness import check, contains, equal, expect, program, read, run, wait_until
+from harness.fault_points import stopped_at
 from harness.link import Link
 
 MIB = 1 << 20
@@ -112,10 +112,9 @@ def test_a_source_that_publishes_late(machine, make, job, minio, folder):
                                                                     "STASIS_FAULT": "image-rename:stop"},
                               stdout=subprocess.DEVNULL)
     try:
-        os.waitpid(writer.pid, os.WUNTRACED)
-        first = job(store, "w")
-        expect_waiting(first)
-        writer.send_signal(signal.SIGCONT)
+        with stopped_at(writer, "image-rename"):
+            first = job(store, "w")
+            expect_waiting(first)
         equal(writer.wait(120), 0)
     finally:
         writer.kill()

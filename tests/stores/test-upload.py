@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A checkpoint sends its packs while it runs: when that begins, what it may cost the source, and how it ends."""
-import contextlib
 import json
 import os
 import pathlib
@@ -10,6 +9,7 @@ import pytest
 from machine import code_of
 
 from harness import children, contains, equal, expect, read, run, wait_until
+from harness.fault_points import await_hang, stopped_at
 from harness.plugin import needs_root
 from harness.snapshotctl import expect_gone
 
@@ -31,13 +31,16 @@ def keep_packs_back(link):
     link.inject("server-error", kind="presence")
 
 
-def stop_at(machine, store, point, *options):
-    """Returns a checkpoint that has stopped at a fault point, and its packer."""
-    machine.use(store, STASIS_FAULT=f"{point}:stop")
+def begin_checkpoint(machine, store, fault, *options):
+    machine.use(store, STASIS_FAULT=fault)
     command = machine.begin("checkpoint", "w", *options)
-    wait_until(lambda: read(f"/proc/{command.pid}/stat").rpartition(") ")[2][0] == "T", f"a stop at {point}")
     machine.use(store)
-    return command, wait_until(
+    return command
+
+
+def await_packer(command):
+    """It names itself some time after the fork."""
+    return wait_until(
         lambda: next((pid for pid in children(command.pid) if read(f"/proc/{pid}/comm") == "stasis-packer\n"), None),
         "the packer")
 
@@ -46,28 +49,17 @@ def worker_policies(packer):
     return {os.sched_getscheduler(int(task)) for task in os.listdir(f"/proc/{packer}/task") if int(task) != packer}
 
 
-def other_descriptors(packer):
-    """What it has open beside the standard streams, its channels, the snapshot's files and the packs made of them."""
-    targets = []
-    for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            if int(fd.name) > 2:
-                targets.append(os.readlink(fd))
-    return [target for target in targets
-            if not target.startswith(("socket:", "/memfd:stasis-pack ")) and "/.scratch/" not in target]
-
-
 def test_packs_leave_before_the_source_is_saved(machine, server, link):
     # With one processor, one shard gets all the memory, and so enough for a pack.
     workload = machine.start_workload(megabytes=20)
     processors = os.sched_getaffinity(0)
     os.sched_setaffinity(0, [min(processors)])
     try:
-        command, _ = stop_at(machine, server.store(via=link), "capture-memory-saved")
+        command = begin_checkpoint(machine, server.store(via=link), "capture-memory-saved:stop")
     finally:
         os.sched_setaffinity(0, processors)
-    early = wait_until(lambda: packs_sent(link), "a pack")[0].digest
-    command.send_signal(signal.SIGCONT)
+    with stopped_at(command, "capture-memory-saved"):
+        early = wait_until(lambda: packs_sent(link), "a pack")[0].digest
     answer = machine.answer_of(command)
     expect_gone(workload)
     machine.expect_restored()
@@ -81,16 +73,27 @@ def test_packs_leave_before_the_source_is_saved(machine, server, link):
 def test_a_source_that_continues_has_the_processors_while_it_is_frozen(machine, store, point, policies):
     """Afterwards only the threads that fill the cache still wait for an idle one, and the others are nice"""
     workload = machine.start_workload()
-    command, packer = stop_at(machine, store, point, "--leave-running")
-    wait_until(lambda: worker_policies(packer) == policies, f"threads with the policies {policies}")
+    command = begin_checkpoint(machine, store, f"{point}:stop", "--leave-running")
+    with stopped_at(command, point):
+        packer = await_packer(command)
+        wait_until(lambda: worker_policies(packer) == policies, f"threads with the policies {policies}")
+    machine.answer_of(command)
+    workload.expect(2)
+
+
+def test_the_packer_takes_nothing_from_the_source(machine, store):
+    workload = machine.start_workload()
+    command = begin_checkpoint(machine, store, "packer-begin:hang", "--leave-running")
+    packer = await_hang(command, "packer-begin")
     equal(os.getpriority(os.PRIO_PROCESS, packer), max(os.getpriority(os.PRIO_PROCESS, 0), 10), "the nice value")
     # In a session of its own, that value would count against the whole machine.
     equal(os.getsid(packer), os.getsid(command.pid), "the session")
     equal(read(f"/proc/{packer}/oom_score_adj"), "1000\n")
-    # It opens files for a moment to learn how much memory is free, but what it had inherited would stay.
-    wait_until(lambda: other_descriptors(packer) == ["anon_inode:[eventfd]"], "only the eventfd of its thread pools")
-    command.send_signal(signal.SIGCONT)
-    machine.answer_of(command)
+    targets = [os.readlink(fd) for fd in pathlib.Path(f"/proc/{packer}/fd").iterdir() if int(fd.name) > 2]
+    equal([target for target in targets if not target.startswith("socket:") and "/.scratch/" not in target],
+          ["anon_inode:[eventfd]"], "what it has open beside its channels and the folder of the snapshot")
+    os.kill(packer, signal.SIGKILL)
+    equal(code_of(machine.finish(command)), "helper-died")
     workload.expect(2)
 
 
@@ -116,13 +119,10 @@ def test_an_upload_that_stands_still_ends_the_freeze(machine, server, link):
 
 @pytest.mark.parametrize("victim, number, code", [("command", signal.SIGINT, "interrupted"),
                                                   ("packer", signal.SIGKILL, "helper-died")])
-def test_the_source_continues_after_a_signal(machine, server, link, victim, number, code):
+def test_the_source_continues_after_a_signal(machine, store, victim, number, code):
     workload = machine.start_workload()
-    store = server.store(via=link)
-    keep_packs_back(link)
-    command, packer = stop_at(machine, store, "capture-publish")
-    command.send_signal(signal.SIGCONT)
-    wait_until(lambda: any(b'"files"' in store.read_object(digest) for digest in store.objects()), "the manifest")
+    command = begin_checkpoint(machine, store, "packer-finish:hang")
+    packer = await_hang(command, "packer-finish")
     os.kill(command.pid if victim == "command" else packer, number)
     equal(code_of(machine.finish(command)), code)
     workload.expect(2)
@@ -134,8 +134,8 @@ def test_a_rehearsal_reads_the_cache(machine, folder, server, link):
     workload = machine.start_workload()
     machine.use(server.store(via=link), STASIS_CACHE=folder / "cache", STASIS_CACHE_SIZE="1G")
     answer = machine.checkpoint("w", "--rehearse")
-    if any("[cache-" in json.dumps(note) for note in answer["notes"]):
-        pytest.skip(f"the cache can't be used here: {answer['notes']}")
+    if any("has not kept up" in json.dumps(note) for note in answer["notes"]):
+        pytest.skip(f"the disk is too slow for a cache: {answer['notes']}")
     expect_gone(workload)
     equal({request.digest for request in packs_sent(link)} & set(link.objects_read()), set())
 

@@ -3,14 +3,14 @@
 import concurrent.futures
 import json
 import os
-import pathlib
 import signal
 import threading
 
 import pytest
 from machine import code_of
 
-from harness import alive, check, contains, equal, expect, program, read, run, stores, wait_until
+from harness import alive, check, contains, equal, expect, program, run, stores, wait_until
+from harness.fault_points import stopped_at
 from harness.link import Link
 from harness.plugin import needs_root
 from harness.snapshotctl import expect_gone
@@ -411,9 +411,8 @@ def test_a_member_goes(machine, minio, number):
     store = minio.store()
     members = [machine.start_workload(f"w{rank}", 1) for rank in range(2)]
     other, going = begin_member(machine, store, 0), begin_member(machine, store, 1, STASIS_FAULT="capture-frozen:stop")
-    wait_until(lambda: read(pathlib.Path(f"/proc/{going.pid}/stat")).rpartition(") ")[2][0] == "T", "a stop")
-    going.send_signal(number)
-    going.send_signal(signal.SIGCONT)
+    with stopped_at(going, "capture-frozen"):
+        going.send_signal(number)
     equal(code_of(machine.finish(other)), "group-failed")
     machine.finish(going)
     for member in members:

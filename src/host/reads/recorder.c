@@ -298,7 +298,7 @@ static int run_recorder(int socket, void *context)
         recorder.start = start_record_new(process, recorder.root, &recorder.choice, plan->entered);
     else
         read_marks_add(recorder.events, recorder.root, &recorder.choice);
-    if (ipc_send(socket, "", 1, NULL, 0) == 0)
+    if (ipc_send(socket, "", 1, NULL, 0) == 0 && fault_point("recorder-ready", NULL) == 0)
         record_until_end(&recorder, socket);
     return 0;
 }

@@ -11,6 +11,7 @@
 
 #include "base/basic/clock.h"
 #include "base/basic/error-packet.h"
+#include "base/basic/fault.h"
 #include "base/basic/file.h"
 #include "base/basic/ipc.h"
 #include "base/basic/leaf.h"
@@ -157,7 +158,9 @@ static int receive_command(struct pipeline *pipeline, struct error *error)
     if (command != PIPELINE_FINISH)
         return 0;
     r = follow_stream(pipeline, error);
-    return r < 0 ? r : accept_manifest(pipeline, fd, error);
+    if (r == 0)
+        r = accept_manifest(pipeline, fd, error);
+    return r < 0 ? r : fault_point("packer-finish", error);
 }
 
 static void remove_oldest_job(struct pipeline *pipeline)
@@ -394,6 +397,8 @@ int pipeline_run(int socket, void *context)
     /* If memory runs out all the same, that has to cost the snapshot and not the source. */
     leaf_offer_to_oom_killer();
     r = start_pipeline(&pipeline, setup, &error);
+    if (r == 0)
+        r = fault_point("packer-begin", &error);
     if (r == 0)
         r = run_phases(&pipeline, &error);
     if (r == 0)

@@ -12,6 +12,7 @@
 
 #include "base/basic/clock.h"
 #include "base/basic/error-json.h"
+#include "base/basic/fault.h"
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
@@ -250,7 +251,8 @@ static int save_when_ready(struct save *save, struct capture_result *ret_result,
     /* What this machine has learned of a version must not apply to another with its number. */
     store_skip_versions(save->store, work->history->version);
     attempt_send_stage(save->child, ATTEMPT_WAITING);
-    return capture_slow_start(save, recipe, &request, ret_result, error);
+    r = fault_point("auto-waiting", error);
+    return r < 0 ? r : capture_slow_start(save, recipe, &request, ret_result, error);
 }
 
 static void finish_save(const struct save *save, const struct capture_result *result,

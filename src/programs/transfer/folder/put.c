@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/basic/clock.h"
+#include "base/basic/fault.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
 #include "programs/transfer/wire/network.h"
@@ -157,6 +158,8 @@ int volume_put_object(const struct volume *volume, struct attempt *attempt, stru
         r = incoming_create(volume, &file, error);
     if (r == 0)
         r = copy_segments(attempt, file.fd, state, error);
+    if (r == 0)
+        r = fault_point("transfer-written", error);
     if (r < 0)
         return r;
     digest = sha256_finish(state);
