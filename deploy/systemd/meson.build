@@ -6,3 +6,5 @@ foreach name : ['stasis@.service', 'stasis-agent.service', 'stasis-idle@.service
     configuration: {'bindir': get_option('prefix') / get_option('bindir'), 'libexecdir': libexecdir})
 endforeach
 install_data('on-demand-service', 'workload-service', install_dir: libexecdir, install_mode: 'rwxr-xr-x')
+shared_module('proxy-nodelay', 'proxy-nodelay.c', name_prefix: '',
+  override_options: ['b_sanitize=none', 'b_coverage=false'], install: true, install_dir: libexecdir)

@@ -6,7 +6,7 @@ import json
 
 from on_server import TIMEOUT, await_success, follow
 
-from harness import equal
+from harness import contains, equal
 
 GUIDE = "guides/on-demand.md"
 ENGINE, EMBEDDER = 8000, 8001
@@ -35,6 +35,14 @@ while True:
 """
 # A server fails to start while another one has not ended.
 ONE_GPU = "[Service]\nExecStartPre=mkdir /run/gpu\nExecStopPost=rmdir /run/gpu\n"
+
+# Prints TCP_NODELAY of each connection of a process, by pidfd_getfd(2).
+NO_DELAY = """import ctypes, os, socket, stat, sys
+for fd in os.listdir(f"/proc/{sys.argv[1]}/fd"):
+    copy = ctypes.CDLL(None).syscall(438, os.pidfd_open(int(sys.argv[1])), int(fd), 0)
+    if copy >= 0 and stat.S_ISSOCK(os.fstat(copy).st_mode) and (one := socket.socket(fileno=copy)).proto == 6:
+        print(one.getsockopt(6, socket.TCP_NODELAY))
+"""
 
 
 @contextlib.contextmanager
@@ -74,6 +82,15 @@ def await_line(command):
     """Adapts a command of the guide: snapshotctl prints its line after the server has begun to answer."""
     wait = f"until systemctl show -P StatusText stasis-server@{ENGINE} | grep -q .; do sleep 1; done; journalctl --sync"
     return f"{wait}; {command}" if command.startswith("journalctl") else command
+
+
+def check_proxy(server, port):
+    """It has one client. It has no rights and none of the server's variables, and delays no part of a request."""
+    pid = server.run(f"systemctl show -P MainPID stasis-port@{port}").stdout.strip()
+    status = server.run(f"cat /proc/{pid}/status /proc/{pid}/environ").stdout
+    contains(status, "CapPrm:\t0000000000000000", "CapBnd:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2")
+    equal([text for text in ("Uid:\t0", "Uid:\t65534", "Gid:\t0", "RUN=") if text in status], [])
+    equal(server.run(f"python3 -IS - {pid}", input=NO_DELAY).stdout.split(), ["1"] * 3, "TCP_NODELAY of its sockets")
 
 
 def lines_of(server, port):

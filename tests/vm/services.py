@@ -6,7 +6,7 @@ import socket
 
 import pytest
 from on_demand import (EMBEDDER, ENGINE, GUIDE, add_embedder, answer_of, ask_each, await_line, await_stop,
-                       engine_on_demand, lines_of, send, set_idle_time)
+                       check_proxy, engine_on_demand, lines_of, send, set_idle_time)
 from on_server import FLAG, ask, await_success, findings_of_doctor, follow, line_of, server_with_build
 from server import HOST
 
@@ -96,6 +96,7 @@ def test_on_demand(server):
         with contextlib.closing(send(server, EMBEDDER, "/stream")) as stream:
             tokens = stream.getresponse()
             born = tokens.read(16).decode()
+            check_proxy(server, EMBEDDER)
             with contextlib.closing(send(server, ENGINE)) as waiting:
                 await_success(server, "pgrep -x flock", "a proxy that waits for its turn")
                 server.run("touch /srv/last-token")
