@@ -12,7 +12,7 @@ import threading
 import pytest
 
 from clean_system import SUITES, clean_system
-from harness import SOURCE, contains, equal, manual, program, run, stores
+from harness import SOURCE, contains, equal, manual, program, read, run, stores, wait_until
 from harness.json_server import JsonHandler, kubeconfig
 from harness.plugin import needs_root
 
@@ -153,7 +153,7 @@ def listing(system, folder):
 @pytest.mark.long
 def test_install(system):
     """`install` installs, upgrades and removes; a failure leaves what was there"""
-    install, versions = f"{UNPACKED}/install", "usr/local/lib/stasis-archive/version.*"
+    install, versions = f"{UNPACKED}/install", "usr/local/libexec/stasis-archive/version.*/bin"
     before = listing(system, "/usr/local")
     library = system.root / UNPACKED[1:] / "bundle/lib/libcurl.so.4"
     whole = library.read_bytes()
@@ -186,6 +186,34 @@ def test_install(system):
     system.run(installed)
     equal(len(list(system.root.glob(versions))), 1)
     system.run(installed, "--remove")
+    equal(listing(system, "/usr/local"), before)
+
+
+@pytest.mark.long
+def test_upgrade_from_lib(system):
+    """An installation in the layout of 0.6.0 is upgraded, with its workloads and snapshots, and then removed"""
+    before, home = listing(system, "/usr/local"), "/usr/local/lib/stasis-archive"
+    system.run(f"{UNPACKED}/install")
+    system.run("sh", "-ec", f"cd {home}; mv $(readlink current) version.060; ln -sfn version.060 current\n"
+                            "rmdir /usr/local/libexec/stasis-archive; sed -i /libexec.stasis-archive/d folders")
+    for name in ("saved", "running"):
+        started = system.run("snapshotctl", "--json", "run", "--detach", "--name", name, "--", "env",
+                             "LD_PRELOAD=/usr/local/libexec/stasis/libstasis-gpumem.so", "sleep", "1000")
+        maps = f"/proc/{json.loads(started)['pid']}/maps"
+        wait_until(lambda maps=maps: f"{home}/version.060/" in read(maps), "a library of the old version")
+    system.run("snapshotctl", "checkpoint", "saved")
+
+    system.run(f"{UNPACKED}/install")
+    # SELinux gives all below /usr/local/lib the type of libraries.
+    for path in system.run("realpath", "/usr/local/bin/snapshotctl", "/usr/local/libexec/stasis").splitlines():
+        contains(path, "/usr/local/libexec/stasis-archive/")
+    system.run("snapshotctl", "checkpoint", "running")
+    system.run(f"{UNPACKED}/install")
+    equal(system.run("find", f"{home}/version.060", "-type", "f", "-printf", "%f "), "libstasis-gpumem.so ")
+    for name in ("saved", "running"):
+        system.run("snapshotctl", "restore", name, "--name", name, "--detach")
+        system.run("snapshotctl", "stop", name)
+    system.run(f"{home}/current/install", "--remove")
     equal(listing(system, "/usr/local"), before)
 
 
