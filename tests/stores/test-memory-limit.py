@@ -61,6 +61,27 @@ def test_a_save_and_a_restore_stay_below_the_limit(machine, store, folder, limit
     equal(limit.kills(), 0, "the processes that were killed")
 
 
+def test_memory_high_refuses_nothing(machine, store, folder):
+    """The control groups of version 2 are imitated, because a real memory.high would make the test very slow."""
+    workload = machine.start_workload()
+    program, machine.program = machine.program, str(folder / "snapshotctl")
+    pathlib.Path(machine.program).write_text(f"""#!/usr/bin/env -S unshare --mount sh -e
+top=$(findmnt --types cgroup2 --first-only --noheadings --output TARGET)
+mount -t tmpfs tmpfs "$top"
+echo 4096 >"$top/memory.high"
+exec {program} "$@"
+""")
+    os.chmod(machine.program, 0o755)
+    try:
+        machine.use(store)
+        machine.checkpoint("w", "--leave-running")
+        workload.expect(2)
+        machine.call("stop", "--timeout", "0", "w")
+        machine.expect_restored()
+    finally:
+        machine.program = program
+
+
 def test_a_source_that_continues_does_not_wait_for_a_slow_upload(machine, store, limit):
     # Neither memory nor a disk can take the bytes, which would keep moving for four minutes.
     limit.set(WORKLOAD + 230)

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
@@ -145,64 +146,81 @@ static uint64_t read_cgroup_cache(const char *directory, const char *const *name
     return bytes;
 }
 
-/* The files of version 2 and of version 1. */
+/* The files of version 2 and of version 1, which slows no process down. */
 static const struct memory_files {
-    const char *limit, *usage, *cache[2];
+    const char *limit, *high, *usage, *cache[2];
 } memory_files[] = {
-    {"memory.max", "memory.current", {"inactive_file", "active_file"}},
+    {"memory.max", "memory.high", "memory.current", {"inactive_file", "active_file"}},
     {"memory.limit_in_bytes",
+     NULL,
      "memory.usage_in_bytes",
      {"total_inactive_file", "total_active_file"}},
 };
 
-static uint64_t memory_left_in(const char *directory)
+static const struct memory_left unlimited = {UINT64_MAX, UINT64_MAX};
+
+static struct memory_left least_memory_left(struct memory_left one, struct memory_left other)
 {
-    uint64_t left = UINT64_MAX;
-
-    for (size_t i = 0; i < sizeof memory_files / sizeof memory_files[0]; i++) {
-        const struct memory_files *files = &memory_files[i];
-        uint64_t limit = read_cgroup_number(directory, files->limit, UINT64_MAX);
-        uint64_t usage, cache;
-
-        if (limit == UINT64_MAX)
-            continue;
-        usage = read_cgroup_number(directory, files->usage, 0);
-        cache = read_cgroup_cache(directory, files->cache);
-        usage -= cache < usage ? cache : usage;
-        left = usage < limit ? limit - usage : 0;
-    }
-    return left;
+    return (struct memory_left){MIN(one.hard, other.hard), MIN(one.soft, other.soft)};
 }
 
-/* The limits of all parent groups apply, too. Hierarchies without the memory controller have no
- * such files. */
-uint64_t cgroup_memory_left(pid_t pid)
+static struct memory_left read_memory_left(const char *directory, const struct memory_files *files)
 {
-    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
-    CLEANUP(free_ptr) char *text = NULL;
-    uint64_t least = UINT64_MAX;
-    char *cursor, *line;
+    const uint64_t hard = read_cgroup_number(directory, files->limit, UINT64_MAX);
+    const uint64_t high = files->high ? read_cgroup_number(directory, files->high, hard) : hard;
+    const uint64_t soft = MIN(hard, high);
+    uint64_t usage, cache;
 
-    if (cgroups_read(pid, &text) < 0 || mount_table_read(getpid(), &mounts, NULL) < 0)
-        return UINT64_MAX;
-    cursor = text;
-    while ((line = parse_line(&cursor))) {
-        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+    if (soft == UINT64_MAX)
+        return unlimited;
+    usage = read_cgroup_number(directory, files->usage, 0);
+    cache = read_cgroup_cache(directory, files->cache);
+    usage -= MIN(cache, usage);
+    return (struct memory_left){.hard = hard == UINT64_MAX ? hard : hard - MIN(hard, usage),
+                                .soft = soft - MIN(soft, usage)};
+}
 
-        for (char *slash; directory && (slash = strrchr(directory, '/')); *slash = 0) {
-            uint64_t left = memory_left_in(directory);
+/* Hierarchies without the memory controller have no such files. */
+struct memory_left cgroup_memory_left_in(char *directory)
+{
+    struct memory_left least = unlimited;
 
-            least = left < least ? left : least;
-        }
+    for (char *slash; (slash = strrchr(directory, '/')); *slash = 0) {
+        for (size_t i = 0; i < sizeof memory_files / sizeof memory_files[0]; i++)
+            least = least_memory_left(least, read_memory_left(directory, &memory_files[i]));
     }
     return least;
 }
 
+struct memory_left cgroup_memory_left(pid_t pid)
+{
+    CLEANUP(mount_table_done) struct mount_table mounts = MOUNT_TABLE_INIT;
+    CLEANUP(free_ptr) char *text = NULL;
+    struct memory_left least = unlimited;
+    char *cursor, *line;
+
+    if (cgroups_read(pid, &text) < 0 || mount_table_read(getpid(), &mounts, NULL) < 0)
+        return unlimited;
+    cursor = text;
+    while ((line = parse_line(&cursor))) {
+        CLEANUP(free_ptr) char *directory = cgroup_find_directory(&mounts, line);
+
+        if (directory)
+            least = least_memory_left(least, cgroup_memory_left_in(directory));
+    }
+    return least;
+}
+
+struct memory_left memory_left_to_self(void)
+{
+    const uint64_t machine = memory_available();
+
+    return least_memory_left((struct memory_left){machine, machine}, cgroup_memory_left(getpid()));
+}
+
 uint64_t memory_usable(void)
 {
-    const uint64_t machine = memory_available(), group = cgroup_memory_left(getpid());
-
-    return machine < group ? machine : group;
+    return memory_left_to_self().soft;
 }
 
 uint64_t cgroup_tasks_left(pid_t pid)

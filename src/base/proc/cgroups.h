@@ -18,12 +18,23 @@ char *cgroup_find_directory(const struct mount_table *mounts, char *line);
  * kernel writes them. The caller frees the text. NULL: no control group limits them. */
 char *cgroup_processors(const struct mount_table *mounts, pid_t pid);
 
-/* Returns how many bytes of memory a process and its children can get until a limit of their
- * control groups, or of a parent group, is reached. UINT64_MAX: there is no limit. */
-uint64_t cgroup_memory_left(pid_t pid);
+/* How many more bytes of memory processes can get. UINT64_MAX: there is no limit. */
+struct memory_left {
+    uint64_t hard; /* until the kernel kills one; only this is a reason to refuse something */
+    uint64_t soft; /* until it also slows them down (memory.high); buffers stay below this */
+};
 
-/* Returns how much more memory this process can have: the less of that, and of memory_available().
+/* Returns what the limits of a control group, and of its parent groups, leave. Modifies the path.
  */
+struct memory_left cgroup_memory_left_in(char *directory);
+
+/* The same for all control groups of a process. */
+struct memory_left cgroup_memory_left(pid_t pid);
+
+/* The same for this process, but at most memory_available(). */
+struct memory_left memory_left_to_self(void);
+
+/* Returns its soft amount, from which buffers take their sizes. */
 uint64_t memory_usable(void);
 
 /* Returns how many more processes and threads the control group of a process permits (pids.max).

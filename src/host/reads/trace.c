@@ -61,10 +61,11 @@ struct trace {
     size_t waiting_bytes;
 };
 
-/* The kernel wants a power of two. */
+/* The kernel wants a power of two. A ring that is too small loses the record, so memory.high does
+ * not count. */
 static uint32_t choose_ring_bytes(void)
 {
-    const uint64_t affordable = memory_usable() / RING_SHARE;
+    const uint64_t affordable = memory_left_to_self().hard / RING_SHARE;
     uint32_t bytes = RING_BYTES;
 
     while (bytes > affordable && bytes > RING_BYTES_MINIMUM)

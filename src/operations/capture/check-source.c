@@ -68,7 +68,8 @@ int capture_run_preflight(struct capture *capture, struct preflight_report *ret_
         .entered = source->namespace_pid ? capture_criu_location(source).kinds : 0,
         .store = store_staging_directory(request->store),
         .streams = !store_directory(request->store),
-        .awake_free_memory = capture->series ? capture->series->awake_free_memory : 0,
+        .awake_free_memory =
+            capture->series ? capture->series->awake_free_memory : (struct memory_left){0},
         .container_file_bytes = source->container && !request->exclusions
                                     ? capture_container_file_bytes(source->container)
                                     : 0,

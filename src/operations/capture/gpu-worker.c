@@ -33,7 +33,7 @@ static char *find_staging_obstacle(const struct capture_gpus *gpus)
             return text_format("process %d shares GPU memory, or was saved before", (int)pid);
         needed += reply.bytes;
         /* The copy is memory of the process. Beyond its limit, the kernel would kill it. */
-        left = cgroup_memory_left(pid);
+        left = cgroup_memory_left(pid).hard;
         available = left < available ? left : available;
     }
     needed = gpus->memory > needed ? gpus->memory : needed;

@@ -24,6 +24,7 @@
 #include <sys/types.h>
 
 #include "base/basic/error.h"
+#include "base/proc/cgroups.h"
 #include "base/proc/mounts.h"
 #include "base/proc/tree.h"
 #include "data/copy/compression.h"
@@ -72,9 +73,10 @@ struct preflight_request {
     /* To estimate the size of the snapshot, in bytes: memory on all GPUs, and files of the
      * container that are saved. */
     uint64_t device_memory, container_file_bytes;
-    uint64_t awake_free_memory; /* before hooks made the tree free some; 0: there were none */
-    bool device_memory_staged;  /* device memory is copied to host memory first */
-    bool device_memory_stored;  /* the driver writes it to files, which no stream can replace */
+    /* Before hooks made the tree free some. Zeros: there were no hooks. */
+    struct memory_left awake_free_memory;
+    bool device_memory_staged; /* device memory is copied to host memory first */
+    bool device_memory_stored; /* the driver writes it to files, which no stream can replace */
 
     const struct cuda_group *cuda; /* all processes with CUDA state; NULL: unknown */
     const char *driver_version;    /* of this machine, such as "580.65.06"; NULL or "": unknown */

@@ -67,7 +67,7 @@ static int run_hooks_of_source(const struct capture_request *request, struct cap
         r = capture_find_services(request, error);
     /* An engine takes as much again when it wakes, without looking at what is free. */
     if (r == 0 && source_hooks_may_pause(series->hooks)) {
-        series->awake_free_memory = memory_usable();
+        series->awake_free_memory = memory_left_to_self();
         r = capture_gpus_measure(series->root, &series->awake_memory, error);
     }
     if (r == 0)

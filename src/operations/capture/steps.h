@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/basic/leaf.h"
+#include "base/proc/cgroups.h"
 #include "data/snapshot/writer.h"
 #include "host/criu/find.h"
 #include "host/criu/launch.h"
@@ -59,8 +60,8 @@ struct capture_series {
     pid_t root;                 /* of the source that they have prepared */
     int lock;                   /* of that source, from before the hooks until it is awake */
     json_t *awake_memory;       /* on its GPUs before that (capture_gpus_measure()), or NULL */
-    uint64_t awake_free_memory; /* memory_usable() at that time, or 0 */
-    bool expects_connections;   /* an earlier attempt failed because of a busy connection */
+    struct memory_left awake_free_memory; /* at that time, or zeros */
+    bool expects_connections; /* an earlier attempt failed because of a busy connection */
     /* Another attempt may follow this one: after any transient failure; after one by a probe; after
      * one by a process that was ending. */
     bool may_repeat, may_repeat_for_probes, may_repeat_for_endings;

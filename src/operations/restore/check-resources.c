@@ -21,7 +21,7 @@ static const json_t *saved_resources(const struct restore *restore)
  * so that start would never come. */
 static int check_memory_limit(const struct restore *restore, struct error *error)
 {
-    const uint64_t left = cgroup_memory_left(getpid());
+    const uint64_t left = cgroup_memory_left(getpid()).hard;
     const uint64_t needed =
         snapshot_restored_memory(restore->snapshot) +
         (store_directory(restore->options->store) ? DIRECTORY_BYTES : OBJECT_STORE_BYTES);

@@ -75,20 +75,30 @@ static void report_shortage(struct inspection *inspection, uint64_t needed, uint
                 is_limited ? "below the memory limit" : "on the machine");
 }
 
+/* `below_limits`: what the control groups of this process leave. */
+static uint64_t count_free_bytes(const struct inspection *inspection, uint64_t below_limits,
+                                 uint64_t machine)
+{
+    /* An agent has limits of its own, against which the memory of the source does not count. */
+    if (below_limits < machine && !cgroups_are_shared(inspection->processes[0].directory))
+        below_limits += estimate_staged_bytes(inspection->request);
+    return MIN(below_limits, machine);
+}
+
 void check_memory(struct inspection *inspection)
 {
     const struct preflight_request *request = inspection->request;
     const uint64_t staged = estimate_staged_bytes(request);
-    const uint64_t of_source = staged ? cgroup_memory_left(request->root) : UINT64_MAX;
-    const uint64_t machine = memory_available(), group = cgroup_memory_left(getpid());
-    uint64_t free = request->awake_free_memory ? MIN(group, request->awake_free_memory) : group;
+    const uint64_t of_source = staged ? cgroup_memory_left(request->root).hard : UINT64_MAX;
+    const uint64_t machine = memory_available();
+    const struct memory_left group = cgroup_memory_left(getpid());
+    const struct memory_left awake =
+        request->awake_free_memory.hard ? request->awake_free_memory : group;
+    const uint64_t free = count_free_bytes(inspection, MIN(group.hard, awake.hard), machine);
+    const uint64_t usable = count_free_bytes(inspection, MIN(group.soft, awake.soft), machine);
     uint64_t needed;
     struct snapshot_size size;
 
-    /* An agent has limits of its own, against which the memory of the source does not count. */
-    if (free < machine && !cgroups_are_shared(inspection->processes[0].directory))
-        free += staged;
-    free = MIN(free, machine);
     snapshot_size_estimate(inspection, &size);
     needed = estimate_own_bytes(inspection, &size) + staged;
     /* Hooks may make the snapshot much smaller. */
@@ -98,9 +108,9 @@ void check_memory(struct inspection *inspection)
             (void)snapshot_size_refine(inspection, &size);
         needed += estimate_tmpfs_bytes(request, size);
     }
-    inspection->report.spare_memory = free - MIN(free, needed);
+    inspection->report.spare_memory = usable - MIN(usable, needed);
     if (needed > free)
-        report_shortage(inspection, needed, free, group < machine);
+        report_shortage(inspection, needed, free, group.hard < machine);
     else if (staged > of_source)
         report_shortage(inspection, staged, of_source, true);
 }

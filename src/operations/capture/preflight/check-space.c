@@ -94,7 +94,8 @@ static void check_store(struct inspection *inspection)
 static void check_rehearsal(struct inspection *inspection)
 {
     uint64_t available = memory_available(), needed;
-    uint64_t left = cgroup_memory_left(getpid()); /* the second copy counts against our own limit */
+    /* The second copy counts against our own limit. */
+    uint64_t left = cgroup_memory_left(getpid()).hard;
     struct snapshot_size size;
 
     snapshot_size_estimate(inspection, &size);

@@ -1,4 +1,4 @@
-foreach name : ['proc-parse', 'proc-live']
+foreach name : ['cgroups', 'proc-parse', 'proc-live']
   test(name,
     executable('test-' + name, 'test-' + name + '.c', dependencies: [basic, proc, cmocka]),
     suite: 'unit')
