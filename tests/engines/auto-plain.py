@@ -15,6 +15,7 @@ from auto_start import PORT, request, running
 
 from harness import children, contains, equal, program, read, wait_until
 from harness.fault_points import await_stop
+from harness.terminal import SCRIPT, terminal
 
 pytestmark = pytest.mark.usefixtures("own_network")
 
@@ -56,9 +57,10 @@ def server(start=""):
     return ["/usr/bin/python3", "-IS", "-c", SERVER, start]
 
 
-def start_in_way(machine, way, command, *options, ignored=(), variables=None, **streams):
+def start_in_way(machine, way, command, *options, ignored=(), variables=None, lead=os.setpgrp, **streams):
     """Starts a job, as a shell does. Without `streams`, both go to the file `log`."""
     def prepare():
+        lead()
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         for number in PASSED:
             signal.signal(number, signal.SIG_IGN if number in ignored else signal.SIG_DFL)
@@ -67,8 +69,8 @@ def start_in_way(machine, way, command, *options, ignored=(), variables=None, **
             "--ready", f"http://127.0.0.1:{PORT}/", *options, "--"]
     with (machine.folder / "log").open("wb") as log:
         process = subprocess.Popen([*(flag if WAYS[way] else []), *command], stdin=subprocess.DEVNULL, cwd="/",
-                                   env={**machine.environment, **(variables or {})}, process_group=0,
-                                   preexec_fn=prepare, **{"stdout": log, "stderr": log, **streams})
+                                   env={**machine.environment, **(variables or {})}, preexec_fn=prepare,
+                                   **{"stdout": log, "stderr": log, **streams})
     machine.callers.append(process)
     return process
 
@@ -267,6 +269,20 @@ def test_a_signal_to_the_group_passes_a_script(machine):
         await_log(machine, "got 12")
         os.killpg(process.pid, signal.SIGTERM)
         equal(finish(machine, process), (0, "got 12\ngot 15\nstatus 5\n"), way)
+
+
+def test_a_closed_terminal_reaches_a_server_when_its_script_has_ended(machine):
+    start = "signal.signal(1, lambda *_: (report(1, 0), os._exit(0)))"
+    for way in WAYS:
+        with terminal() as (close, lead):
+            process = serve_in_way(machine, way, [*SCRIPT, *server(start)], lead=lead)
+            close()
+            await_log(machine, "script")
+            request("/", "os.write(1, b'serves\\n')")
+            await_log(machine, "serves")
+            process.send_signal(signal.SIGUSR1)
+            await_log(machine, "got")
+            equal(finish(machine, process), (3, "script\nserves\ngot 1\n"), way)
 
 
 def test_a_job_stops_and_continues(machine):

@@ -17,9 +17,10 @@ import time
 
 import pytest
 
-from harness import equal, program, read, wait_until
+from harness import children, equal, program, read, wait_until
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl
+from harness.terminal import SCRIPT, terminal
 
 pytestmark = needs_root
 SNAPSHOTCTL = program("src/programs/snapshotctl/snapshotctl")
@@ -97,6 +98,65 @@ def test_sigterm_reaches_what_the_command_has_left(root):
             process.wait(1)
         os.kill(process.pid, signal.SIGTERM)
         equal(process.wait(30), 3, "status")
+
+
+@contextlib.contextmanager
+def server_behind_script(root, way, **options):
+    """The server reports the SIGHUP that ends it, and answers SIGWINCH."""
+    command = [*SCRIPT, "sh", "-c", "trap 'echo server; kill $! 2>&-; exit' HUP; trap 'echo serves' WINCH; "
+                                    "sleep 1000 & echo ready; while wait; [ $? -gt 128 ]; do :; done"]
+    if way == "restored":
+        product = Snapshotctl(SNAPSHOTCTL, root)
+        source = product.run("w", [], command)
+        wait_until(lambda: "ready" in source.log.text(), "ready")
+        product.checkpoint("w")
+    arguments = ["restore", "w", "--name", "w"] if way == "restored" else ["run", "--name", "w", "--", *command]
+    with attached(root, *arguments, **options) as process:
+        wait_until(lambda: "stasis-group\n" in [read(f"/proc/{pid}/comm") for pid in children(process.pid)], "a probe")
+        if way == "cold":
+            equal(process.stdout.readline(), "ready\n")
+        yield process
+
+
+def command_of(root):
+    return json.loads(read(f"{root}/.workloads/w/record.json"))["main"]
+
+
+def expect_serving(root, process):
+    """A shell would take a SIGHUP first, because that has the lower number."""
+    os.killpg(command_of(root), signal.SIGWINCH)
+    equal(process.stdout.readline(), "serves\n")
+
+
+@pytest.mark.parametrize("way", ["cold", "restored"])
+def test_closed_terminal_reaches_a_server_when_its_script_has_ended(root, way):
+    with terminal() as (close, lead), server_behind_script(root, way, preexec_fn=lead) as process:
+        close()
+        equal(process.stdout.readline(), "script\n")
+        expect_serving(root, process)
+        process.send_signal(signal.SIGUSR1)
+        equal((process.communicate(timeout=60)[0], process.returncode), ("server\n", 3))
+
+
+def test_hangup_of_a_job_passes_a_script(root):
+    """A shell sends it to each of its jobs when its terminal is closed."""
+    with server_behind_script(root, "cold", process_group=0) as process:
+        process.send_signal(signal.SIGHUP)
+        equal(process.stdout.readline(), "script\n")
+        expect_serving(root, process)
+        os.killpg(process.pid, signal.SIGHUP)
+        equal({process.stdout.readline(), process.stdout.readline()}, {"script\n", "server\n"})
+
+
+def test_nohup(root):
+    def ignore_hangup():
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)
+
+    with server_behind_script(root, "cold", process_group=0, preexec_fn=ignore_hangup) as process:
+        os.killpg(process.pid, signal.SIGHUP)
+        process.send_signal(signal.SIGUSR1)  # is passed after it
+        wait_until(lambda: not os.path.exists(f"/proc/{command_of(root)}"), "the end of the script")
+        expect_serving(root, process)
 
 
 def start_with_pid(pid):

@@ -69,6 +69,13 @@ static void survive_failed_writes(int number)
     }
 }
 
+bool interrupt_ignores_hangup(void)
+{
+    struct sigaction action;
+
+    return sigaction(SIGHUP, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
 void interrupt_catch(void)
 {
     static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
@@ -79,8 +86,10 @@ void interrupt_catch(void)
 
     if (signal_event < 0)
         signal_event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        (void)sigaction(numbers[i], &action, NULL);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        if (numbers[i] != SIGHUP || !interrupt_ignores_hangup())
+            (void)sigaction(numbers[i], &action, NULL);
+    }
     survive_failed_writes(SIGPIPE);
     survive_failed_writes(SIGXFSZ);
 }

@@ -13,6 +13,9 @@
  * kind ends the program. SIGPIPE and SIGXFSZ no longer do. */
 void interrupt_catch(void);
 
+/* Whether SIGHUP is ignored, as under nohup(1). interrupt_catch() leaves it so. */
+bool interrupt_ignores_hangup(void);
+
 /* Call it when only output is left, whose reader may be stalled. An earlier or later signal then
  * ends the program after three seconds, unless it has exited with its own status by then. */
 void interrupt_finish(void);

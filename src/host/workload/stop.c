@@ -61,6 +61,20 @@ void workload_signal_all(const struct workload *workload, int number, pid_t spar
     signal_processes(workload, number, workload->root, spared_group);
 }
 
+void workload_signal_group(const struct workload *workload, int number, pid_t group)
+{
+    CLEANUP(process_tree_done) struct process_tree tree = PROCESS_TREE_INIT;
+
+    if (process_tree_read(workload->supervisor, &tree, NULL) < 0)
+        return;
+    for (size_t i = 1; i < tree.count; i++) {
+        if (tree.processes[i].pgid == group) {
+            (void)kill(-group, number);
+            return;
+        }
+    }
+}
+
 /* Asks the workload to end. If the command has ended, the root process forwards the signal to the
  * remaining processes. Among the processes of the machine there is no root process. */
 static void request_end(const struct workload *workload)

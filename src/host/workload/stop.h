@@ -16,3 +16,7 @@ void workloads_await_ending(const char *state);
  * process, which end after the others, with the status of the command. `spared_group`: a process
  * group that does not get it either, or 0. */
 void workload_signal_all(const struct workload *workload, int number, pid_t spared_group);
+
+/* Sends a signal to a process group if the workload has a member of it. After the end of the
+ * leader, nothing else shows that the number has not been reused. */
+void workload_signal_group(const struct workload *workload, int number, pid_t group);

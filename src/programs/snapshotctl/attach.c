@@ -21,7 +21,9 @@
 #include "base/basic/file.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/text.h"
+#include "base/proc/thread-id.h"
 #include "host/workload/stop.h"
+#include "programs/snapshotctl/auto/group-probe.h"
 #include "programs/snapshotctl/signals.h"
 
 /* timeout(1) sends SIGTERM to its command and again to the group, so two at the same time are one
@@ -35,6 +37,13 @@ enum { LOOK_MSEC = 100 }; /* interval at which the log is read if inotify(7) can
 struct end_requests {
     uint64_t first_term;  /* first SIGTERM */
     uint64_t last_int[2]; /* the last two SIGINT, the later one first */
+};
+
+/* What it takes to pass SIGHUP on as a terminal and a shell would. */
+struct hangup {
+    struct group_probe probe;
+    pid_t command; /* after signal_is_hangup_of_leader() */
+    int process;   /* its pidfd, or negative */
 };
 
 static int output_error; /* errno of a failed write to standard output; 0: none */
@@ -123,8 +132,33 @@ static bool end_is_forced(struct end_requests *requests, int number)
     return forced;
 }
 
+static void hangup_done(struct hangup *hangup)
+{
+    group_probe_stop(&hangup->probe);
+    close_fd(&hangup->process);
+}
+
+static void pass_hangup(const char *state, const struct workload *workload, bool is_of_leader,
+                        struct hangup *hangup)
+{
+    CLEANUP(workload_done) struct workload current = WORKLOAD_INIT;
+    const bool to_group = group_probe_take_signal(&hangup->probe, SIGHUP);
+
+    /* The workload has not inherited that, so it would end with the terminal. */
+    if (interrupt_ignores_hangup() && (to_group || is_of_leader))
+        return;
+    /* If the command has a terminal of its own, the kernel signals its group at its end. */
+    if (is_of_leader && !text_equal(workload->stdio, "pty") && hangup->process < 0 &&
+        workload_load_living(state, workload->name, &current, NULL) == 0 && current.main > 0) {
+        hangup->command = current.main;
+        hangup->process = pidfd_of(current.main);
+    }
+    signal_pass(state, workload->name, SIGHUP, to_group);
+}
+
 static void handle_signal(int signals, const char *state, const struct workload *workload,
-                          struct supervisor *supervisor, struct end_requests *requests)
+                          struct supervisor *supervisor, struct end_requests *requests,
+                          struct hangup *hangup)
 {
     struct signalfd_siginfo information;
 
@@ -132,6 +166,8 @@ static void handle_signal(int signals, const char *state, const struct workload 
         return;
     if (information.ssi_signo == SIGWINCH && text_equal(workload->stdio, "pty"))
         pass_terminal_size(supervisor);
+    else if (information.ssi_signo == SIGHUP)
+        pass_hangup(state, workload, signal_is_hangup_of_leader(&information), hangup);
     else if (end_is_forced(requests, (int)information.ssi_signo))
         (void)workload_stop(state, workload->name, 0, NULL);
     else /* The kernel sends the signal of a key such as Ctrl-C to all processes of a job. */
@@ -213,6 +249,7 @@ static void serve_terminal(const char *state, const struct workload *workload,
                            struct supervisor *supervisor, int log)
 {
     CLEANUP(close_fd) int signals = catch_signals();
+    CLEANUP(hangup_done) struct hangup hangup = {.probe = group_probe_start(), .process = -1};
     /* poll(2) always reports a regular file as readable, so it can't wait for the log itself. */
     CLEANUP(close_fd) int changes = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
     const int timeout = watch_log(changes, log);
@@ -230,17 +267,22 @@ static void serve_terminal(const char *state, const struct workload *workload,
         struct pollfd waits[] = {{.fd = supervisor->process, .events = POLLIN},
                                  {.fd = changes, .events = POLLIN},
                                  {.fd = signals, .events = POLLIN},
-                                 {.fd = input ? STDIN_FILENO : -1, .events = POLLIN}};
+                                 {.fd = input ? STDIN_FILENO : -1, .events = POLLIN},
+                                 {.fd = hangup.process, .events = POLLIN}};
 
-        (void)poll(waits, 4, more ? 0 : timeout);
+        (void)poll(waits, sizeof waits / sizeof waits[0], more ? 0 : timeout);
         /* The events only wake this loop. They are discarded before the log is read, so that a
          * write in between wakes it again. */
         (void)!read(changes, events, sizeof events);
         more = print_output_piece(log, signals);
         if (waits[2].revents)
-            handle_signal(signals, state, workload, supervisor, &requests);
+            handle_signal(signals, state, workload, supervisor, &requests, &hangup);
         if (waits[3].revents)
             input = pass_input(supervisor);
+        if (waits[4].revents) {
+            close_fd(&hangup.process);
+            signal_hang_up_group(state, workload->name, hangup.command);
+        }
         if (waits[0].revents)
             break;
     }

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "programs/snapshotctl/signals.h"
 
+#include <unistd.h>
+
 #include "base/basic/cleanup.h"
 #include "host/records/workloads.h"
+#include "host/workload/stop.h"
 
 sigset_t signals_passed(void)
 {
@@ -30,4 +33,20 @@ void signal_pass(const char *state, const char *name, int number, bool to_group)
     /* The root process forwards a request to end to the remaining processes. */
     if (current.root > 0 && (number == SIGTERM || number == SIGINT))
         (void)kill(current.root, number);
+}
+
+bool signal_is_hangup_of_leader(const struct signalfd_siginfo *information)
+{
+    return information->ssi_signo == SIGHUP && information->ssi_code == SI_KERNEL &&
+           getsid(0) == getpid();
+}
+
+void signal_hang_up_group(const char *state, const char *name, pid_t command)
+{
+    CLEANUP(workload_done) struct workload current = WORKLOAD_INIT;
+
+    if (workload_load_living(state, name, &current, NULL) < 0)
+        return;
+    workload_signal_group(&current, SIGHUP, command);
+    workload_signal_group(&current, SIGCONT, command);
 }

@@ -151,6 +151,7 @@ int foreground_receive_signal(struct foreground *foreground)
         return 0;
     is_about_child = information.ssi_signo == SIGCHLD && information.ssi_code > 0;
     is_about_write = information.ssi_code == SI_USER && (pid_t)information.ssi_pid == getpid();
+    foreground->hung_up |= signal_is_hangup_of_leader(&information);
     if (!is_about_child && !is_about_write)
         handle_received_signal(foreground, (int)information.ssi_signo);
     return (int)information.ssi_signo;

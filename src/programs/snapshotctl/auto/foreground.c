@@ -107,6 +107,17 @@ static void watch_command(struct foreground *foreground)
     set_leftover_timer(foreground, workload.main > 0 ? 0 : TERMINATE_SECONDS);
 }
 
+static void handle_end_of_command(struct foreground *foreground)
+{
+    close_fd(&foreground->command);
+    set_leftover_timer(foreground, TERMINATE_SECONDS);
+    if (!foreground->hung_up)
+        return;
+    /* A save must not catch the signal, or each copy would get it. */
+    foreground_interrupt_child(foreground);
+    signal_hang_up_group(foreground->state, foreground->name, foreground->main);
+}
+
 /* A script dies of SIGTERM, and leaves the server that it has started. SIGKILL is repeated,
  * because a process may fork between the scan and the signal. */
 static void end_leftovers(struct foreground *foreground)
@@ -178,10 +189,8 @@ void foreground_wait(struct foreground *foreground, struct pollfd *others, size_
         reap_descendants(foreground);
     if (waits[1].revents)
         (void)write_own_lines(foreground, 0);
-    if (waits[2].revents) {
-        close_fd(&foreground->command);
-        set_leftover_timer(foreground, TERMINATE_SECONDS);
-    }
+    if (waits[2].revents)
+        handle_end_of_command(foreground);
     if (waits[3].revents)
         end_leftovers(foreground);
 }

@@ -30,6 +30,7 @@ struct foreground {
     bool stopped;      /* one has come before the command began to end */
     bool caller_waits; /* it has sent SIGTERM or SIGINT, and decides how long the end may take */
     bool group_is_terminated; /* the process group of the command has got SIGTERM */
+    bool hung_up;             /* signal_is_hangup_of_leader() */
     int interrupted; /* pidfd of a child that gets SIGTERM before the workload gets such a signal */
     char *name;      /* of the workload; NULL until one has started */
     pid_t supervisor;
