@@ -159,8 +159,9 @@ const struct command run_definition = {
         "Everything after the name of the program is passed to it. The program and its descendants "
         "are a workload, which has its own process ids and /dev/shm, can't use io_uring, and ends "
         "with its last process. docs/reference/state.md lists what a restore keeps.\n\n"
-        "Signals are passed only to the program itself. If it ignores them, a second SIGTERM after "
-        "at least a second kills the workload, and so does a third Ctrl-C within two seconds.",
+        "Signals are passed to the program, and those of a terminal to its process group. If it "
+        "ignores them, a second SIGTERM after at least a second kills the workload, and so does a "
+        "third Ctrl-C within two seconds.",
     .options = run_options,
     .operand = {.name = "COMMAND",
                 .minimum = 1,
