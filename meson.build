@@ -59,7 +59,7 @@ libexecdir = get_option('prefix') / get_option('libexecdir') / 'stasis'
 docdir = get_option('prefix') / get_option('datadir') / 'doc/stasis'
 install_data('README.md', 'SECURITY.md', install_dir: docdir)
 install_subdir('docs', install_dir: docdir)
-foreach example : ['kubernetes', 'llama-swap', 'llama.cpp', 'sglang', 'systemd', 'tutorial', 'vllm']
+foreach example : ['kubernetes', 'llama-swap', 'llama.cpp', 'sglang', 'spot', 'systemd', 'tutorial', 'vllm']
   install_subdir('examples' / example, install_dir: docdir / 'examples', exclude_files: 's3-server')
 endforeach
 
