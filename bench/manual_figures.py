@@ -95,12 +95,13 @@ def engine_block(results: Results) -> str:
 
 
 def label_block(results: Results) -> str:
+    starts = part_of(results, "label")["pods"]
     pods = {kind: {name: median(sample[name] for sample in samples) for name in samples[0]}
-            for kind, samples in part_of(results, "label")["pods"].items()}
-    rows = [[title, duration(pods[kind]["seconds"]), compared(pods[kind]["seconds"], pods[PLAIN_POD]["seconds"]),
-             f"{pods[kind]['pod_processor']:.1f}",
+            for kind, samples in starts.items()}
+    rows = [[title, duration(pods[kind]["seconds"]), spread([sample["seconds"] for sample in starts[kind]]),
+             compared(pods[kind]["seconds"], pods[PLAIN_POD]["seconds"]), f"{pods[kind]['pod_processor']:.1f}",
              "" if PLAIN_POD in title else f"{pods[kind]['stasis_processor']:.1f}"] for kind, title in PODS.items()]
-    return table(["pod", "time", "beside the first row", "processor seconds of the pod", "of Stasis"], rows)
+    return table(["pod", "time", "range", "beside the first row", "processor seconds of the pod", "of Stasis"], rows)
 
 
 def new_node_block(results: Results) -> str:
