@@ -1,6 +1,6 @@
 criu_lib = static_library('criu',
   'due-hooks.c', 'find.c', 'guard.c', 'launch.c', 'log.c', 'repair.c', 'session.c', 'trial.c',
-  'inside/core/tracee.c', 'inside/guard/undo-log.c',
+  'inside/core/peek.c', 'inside/core/tracee.c', 'inside/guard/undo-log.c',
   'images/aliases.c', 'images/calls.c', 'images/check-files.c', 'images/check-namespaces.c',
   'images/credentials.c', 'images/deferred-state.c', 'images/deleted.c', 'images/file-locks.c', 'images/files.c',
   'images/filters.c', 'images/forked-pages.c', 'images/free-ids.c', 'images/images.c', 'images/memory.c',

@@ -7,7 +7,7 @@ nsrestore = executable('nsrestore', 'main.c', 'plan.c', 'proc-mount.c', 'reaper.
   '../../base/basic/file.c', '../../base/basic/ipc.c', '../../base/basic/json-build.c',
   '../../base/basic/mount.c', '../../base/basic/secret.c', '../../base/basic/text.c',
   '../../host/criu/guard.c', '../../host/criu/launch.c', '../../host/criu/repair.c',
-  '../../host/criu/inside/core/tracee.c',
+  '../../host/criu/inside/core/peek.c', '../../host/criu/inside/core/tracee.c',
   '../../host/criu/inside/guard/undo-log.c', '../../base/proc/ending.c', '../../base/proc/firewall.c',
   '../../base/proc/connection-filter.c', '../../base/proc/file-limit.c', '../../base/proc/mounts.c',
   '../../base/proc/namespaces.c', '../../base/proc/netfilter.c',

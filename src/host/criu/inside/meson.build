@@ -1,6 +1,6 @@
 # Preloaded into CRIU, which brings its own C library: nothing but that, and no sanitizers.
 changed_texts = files('core/descriptors.c', 'memory/forked-devices.c', 'core/mount-lines.c')
-tracee = files('core/tracee.c', 'guard/undo-log.c')
+tracee = files('core/peek.c', 'core/tracee.c', 'guard/undo-log.c')
 companion = files('quirks/companion.c', 'core/threads.c')
 criu_inside_sources = [files(
   'core/bulk.c', 'core/calls.c', 'core/files.c', 'core/hooks.c',

@@ -14,11 +14,7 @@
 #include <unistd.h>
 
 #include "host/criu/inside/core/inside.h"
-
-static int read_word(pid_t thread, uint64_t address, uint64_t *ret)
-{
-    return syscall(SYS_ptrace, PTRACE_PEEKDATA, thread, address, ret) < 0 ? -errno : 0;
-}
+#include "host/criu/inside/core/peek.h"
 
 /* Does what the kernel would do when the thread continues: if it was stopped inside the sequence
  * that is described at `descriptor`, it goes on in the abort handler. */
@@ -26,12 +22,12 @@ static int abort_sequence(pid_t thread, uint64_t descriptor)
 {
     const size_t counter = offsetof(struct user_regs_struct, rip);
     uint64_t start = 0, length = 0, handler = 0, now = 0;
-    int r = read_word(thread, descriptor + offsetof(struct rseq_cs, start_ip), &start);
+    int r = peek_word(thread, descriptor + offsetof(struct rseq_cs, start_ip), &start);
 
     if (r == 0)
-        r = read_word(thread, descriptor + offsetof(struct rseq_cs, post_commit_offset), &length);
+        r = peek_word(thread, descriptor + offsetof(struct rseq_cs, post_commit_offset), &length);
     if (r == 0)
-        r = read_word(thread, descriptor + offsetof(struct rseq_cs, abort_ip), &handler);
+        r = peek_word(thread, descriptor + offsetof(struct rseq_cs, abort_ip), &handler);
     if (r < 0)
         return r;
     if (syscall(SYS_ptrace, PTRACE_PEEKUSER, thread, counter, &now) < 0)
@@ -43,21 +39,15 @@ static int abort_sequence(pid_t thread, uint64_t descriptor)
 
 int sequences_before_request(long request, pid_t thread)
 {
-    struct __ptrace_rseq_configuration configuration = {0};
     uint64_t field, descriptor = 0;
     int r;
 
     /* CRIU begins its work in a thread with this request, and reads the registers after it. */
     if (request != PTRACE_GETSIGMASK || !getenv(INSIDE_SAVES_VARIABLE))
         return 0;
-    /* Where the kernel lacks the request, CRIU refuses a thread that has such an area. */
-    if (syscall(SYS_ptrace, PTRACE_GET_RSEQ_CONFIGURATION, thread, sizeof configuration,
-                &configuration) < 0 ||
-        !configuration.rseq_abi_pointer)
-        return 0;
-    field = configuration.rseq_abi_pointer + offsetof(struct rseq, rseq_cs);
-    r = read_word(thread, field, &descriptor);
-    if (r < 0 || !descriptor)
+    /* Where the kernel does not show sequences, CRIU refuses a thread that can have one. */
+    r = peek_sequence(thread, &field, &descriptor);
+    if (r < 0 || !field)
         return r;
     r = abort_sequence(thread, descriptor);
     if (r < 0)

@@ -18,8 +18,9 @@
 
 #include "base/basic/page.h"
 #include "host/criu/inside/core/inside.h"
+#include "host/criu/inside/core/peek.h"
 
-enum { GUARD_SECONDS = 30, SEQUENCE_OFFSET = 8 /* of rseq_cs in struct rseq */ };
+enum { GUARD_SECONDS = 30 };
 
 static struct undo_log *undo_log; /* NULL: there is no guard */
 
@@ -61,28 +62,6 @@ static long read_register_set(pid_t thread, unsigned long set, void *data, size_
                                                                            : (long)buffer.iov_len;
 }
 
-/* The system call itself stores the word at an address. Only the C library's function returns
- * it. */
-static bool read_word(pid_t thread, uint64_t address, uint64_t *ret)
-{
-    return syscall(SYS_ptrace, PTRACE_PEEKDATA, thread, address, ret) == 0;
-}
-
-/* The kernel clears the pointer to the restartable sequence when the thread runs elsewhere. */
-static void add_sequence(pid_t thread)
-{
-    struct __ptrace_rseq_configuration configuration = {0};
-
-    undo_log->sequence_field = 0;
-    if (syscall(SYS_ptrace, PTRACE_GET_RSEQ_CONFIGURATION, thread, sizeof configuration,
-                &configuration) < 0 ||
-        configuration.rseq_abi_pointer == 0 ||
-        !read_word(thread, configuration.rseq_abi_pointer + SEQUENCE_OFFSET, &undo_log->sequence) ||
-        undo_log->sequence == 0)
-        return;
-    undo_log->sequence_field = configuration.rseq_abi_pointer + SEQUENCE_OFFSET;
-}
-
 void undo_log_add_thread(pid_t thread)
 {
     long registers, state;
@@ -101,7 +80,8 @@ void undo_log_add_thread(pid_t thread)
         return;
     undo_log->registers_length = (uint64_t)registers;
     undo_log->state_length = (uint64_t)state;
-    add_sequence(thread);
+    /* The kernel clears the pointer to the restartable sequence when the thread runs elsewhere. */
+    (void)peek_sequence(thread, &undo_log->sequence_field, &undo_log->sequence);
     __atomic_store_n(&undo_log->thread, thread, __ATOMIC_SEQ_CST);
 }
 
@@ -232,7 +212,7 @@ static void add_patch(pid_t thread, uint64_t address)
         if (undo_log->patches[i].address == address)
             return;
     }
-    if (count == UNDO_LOG_PATCHES || !read_word(thread, address, &word))
+    if (count == UNDO_LOG_PATCHES || peek_word(thread, address, &word) < 0)
         return;
     begin_process(thread); /* CRIU replaces code only in a main thread */
     undo_log->replaced = address;
