@@ -7,7 +7,7 @@ from typing import Any
 
 from engine_flag import LOG, time_start, vllm_server
 from engine_machine import CHECKPOINT, Bench, await_engine, median
-from engine_rivals import ByHand
+from engine_rivals import ByHand, restore_each_way
 
 REPORTED_TIME = re.compile(r"snapshotctl: (?:started cold|restored \S+) in (?:(\d+) min )?([\d.]+) s")
 
@@ -37,11 +37,7 @@ def compare_with_cold_start(bench: Bench) -> dict[str, Any]:
             by_hand.start_cold()
         memory = by_hand.save({})
         for _ in range(bench.settings.rounds):
-            by_hand.restore_all()
-            for way, url in urls.items():
-                bench.clear_cache()
-                bench.restore(f"Stasis, {way}", url)
-            bench.restore("Stasis, cache", urls["bucket"])
+            restore_each_way(bench, by_hand, urls)
     seconds |= {way: [sample.seconds for sample in samples] for way, samples in bench.restores.items()}
     for way, times in seconds.items():
         print(f"{way:30}", *(f"{one:8.2f}" for one in times))

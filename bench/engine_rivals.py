@@ -99,6 +99,15 @@ class ByHand:
                      f"{self.s5cmd} cat {S5CMD_OPTIONS} {self.bucket}/images.tar.zst | zstd -d | tar -x")
 
 
+def restore_each_way(bench: Bench, by_hand: ByHand, urls: dict[str, str]) -> None:
+    """The bucket has to be the last of `urls`, because its restore fills the cache."""
+    by_hand.restore_all()
+    for way, url in urls.items():
+        bench.clear_cache()
+        bench.restore(f"Stasis, {way}", url)
+    bench.restore("Stasis, cache", urls["bucket"])
+
+
 def print_goals(seconds: dict[str, float]) -> None:
     print()
     for title, dividends, divisors, goal in GOALS:
@@ -133,11 +142,7 @@ def compare_with_rivals(bench: Bench) -> None:
             by_hand.start_cold()
         memory = by_hand.save(checkpoints)
         for _ in range(bench.settings.rounds):
-            by_hand.restore_all()
-            for way, url in urls.items():
-                bench.clear_cache()
-                bench.restore(f"Stasis, {way}", url)
-            bench.restore("Stasis, cache", urls["bucket"])
+            restore_each_way(bench, by_hand, urls)
             bench.restore("Stasis, directory, no canary", urls["directory"], "--no-canary")
     print(f"{memory / 1e9:.2f} GB of memory, {bench.settings.rounds} rounds, {os.cpu_count()} processors")
     print_table("checkpoint, once", checkpoints, memory)
