@@ -5,7 +5,7 @@
  *
  * This is for an engine without a record of its reads, or one that has read none of the weights at
  * the model's path. A file counts as replaced if it, a folder or a link was put there after the
- * engine had started. The start of a server without threads can't be told from that of its script,
+ * engine had started. For a server without threads, only the start of its script is known,
  * so it only gets a note. A Hugging Face cache is exempt, because an engine downloads into it by
  * itself.
  */
