@@ -6,6 +6,6 @@ suites += {
   'vm/archive': {'suite': 'server', 'only_long': true, 'slow': true},
   'vm/core': {'suite': 'server', 'only_long': true, 'slow': true},
   'vm/preemption': {'suite': 'server', 'only_long': true, 'slow': true},
-  'vm/restrictions': {'suite': 'server', 'long': true, 'slow': true},
+  'vm/restrictions': {'suite': 'server', 'only_long': true, 'slow': true},
   'vm/services': {'suite': 'server', 'long': true, 'slow': true},
 }

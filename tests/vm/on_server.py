@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import shlex
 import tempfile
 import urllib.request
 
@@ -70,6 +71,19 @@ def line_of(server, unit):
     line = server.run(f"grep -aE -m 1 '^snapshotctl: (started|restored)' <(exec {journal})", timeout=TIMEOUT).stdout
     print(line)
     return line
+
+
+def start_service(server, options, command=FLAG):
+    """Returns the line of the flag, when systemd has been notified."""
+    server.run("systemctl stop trial || true; systemctl reset-failed\n"
+               "systemd-run --unit trial -p Type=notify -p KillMode=mixed "
+               f"{shlex.join(f'-p{one}' for one in options)} {command}")
+    return line_of(server, "trial")
+
+
+def options_named(line):
+    """Those of the unit of start_service() that rule snapshots out."""
+    return set(line.partition("trial.service has ")[2].partition(", so ")[0].split(", "))
 
 
 def ask(server, port, path, body=None):

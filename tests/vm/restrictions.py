@@ -1,17 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The flag on an ordinary server that somebody has hardened: by options of its unit, or by forbidding modules."""
-import shlex
-
 import pytest
-from on_server import FLAG, await_success, findings_of_doctor, line_of, server_with_build
+from on_server import FLAG, await_success, findings_of_doctor, options_named, server_with_build, start_service
 
 from harness import contains, equal, expect
 from harness.manual import blocks_of
 
 # Those in the second column have to be in the line, and no other option.
 HARDENING = {
-    "filters": (["NoNewPrivileges=yes", "ProtectSystem=full", "ProtectKernelTunables=yes", "RestrictSUIDSGID=yes"],
-                {"ProtectKernelTunables=", "RestrictSUIDSGID="}),
     "read-only": (["ProtectSystem=strict", "PrivateTmp=yes"], {"ProtectSystem="}),
     "ptrace": (["CapabilityBoundingSet=~CAP_SYS_PTRACE", "NoNewPrivileges=yes"], {"CapabilityBoundingSet="}),
     **{option.partition("=")[0]: ([option], {option.partition("=")[0] + "="}) for option in (
@@ -35,27 +31,16 @@ def server_with_stasis(request, own_network):
         yield server
 
 
-def start_service(server, options, command=FLAG):
-    """Returns the line of the flag, when systemd has been notified."""
-    server.run("systemctl stop trial || true; systemctl reset-failed\n"
-               "systemd-run --unit trial -p Type=notify -p KillMode=mixed "
-               f"{shlex.join(f'-p{one}' for one in options)} {command}")
-    return line_of(server, "trial")
-
-
-@pytest.mark.long(but=["filters"])
 @pytest.mark.parametrize("case", HARDENING)
 def test_hardening(server, case):
     """A unit whose options rule snapshots out starts its server, and the line names these options"""
     options, expected = HARDENING[case]
     line = start_service(server, options)
-    named = line.partition("trial.service has ")[2].partition(", so ")[0]
-    equal(set(named.split(", ")), expected, line)
+    equal(options_named(line), expected, line)
     server.run("ss -ltn | grep :8001" if case == "IPAddressDeny" else "curl -sf localhost:8001/health")
     server.run("systemctl stop trial")
 
 
-@pytest.mark.long
 def test_hardened_example(server):
     """With the options that the guide recommends, a server is saved and restored on a machine that has just booted"""
     options = dict(blocks_of("guides/services.md", "A hardened unit"))["ini"].split()[1:]
@@ -65,7 +50,6 @@ def test_hardened_example(server):
     server.run("systemctl stop trial")
 
 
-@pytest.mark.long
 def test_memory_limit(server):
     """Under MemoryMax=, a server is saved only if that has room, and nothing is killed"""
     server.write("/srv/large/app.py", LARGE_SERVER)
@@ -77,7 +61,6 @@ def test_memory_limit(server):
     server.run("systemctl stop trial")
 
 
-@pytest.mark.long
 def test_missing_modules(server):
     """Where the kernel may not load a module, `doctor` says so, and the server starts all the same"""
     server.run("systemctl stop trial || true")

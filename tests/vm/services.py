@@ -7,7 +7,8 @@ import socket
 import pytest
 from on_demand import (EMBEDDER, ENGINE, GUIDE, add_embedder, answer_of, ask_each, await_line, await_stop,
                        check_proxy, engine_on_demand, lines_of, send, set_idle_time)
-from on_server import FLAG, ask, await_success, findings_of_doctor, follow, line_of, server_with_build
+from on_server import (FLAG, ask, await_success, findings_of_doctor, follow, line_of, options_named, server_with_build,
+                       start_service)
 from server import HOST
 
 from harness import SOURCE, contains, equal
@@ -78,6 +79,15 @@ def test_firewall(server):
     server.run("nft flush ruleset; nft -f /srv/firewall")
     equal(server.run("nft list tables").stdout, "table inet firewall\n")
     server.run("systemctl stop login")
+
+
+@ON_STOCK_KERNEL
+def test_hardened_unit(server):
+    """A hardened unit starts its server, and the line names only the options that rule snapshots out"""
+    line = start_service(server, ["NoNewPrivileges=yes", "ProtectSystem=full", "ProtectKernelTunables=yes",
+                                  "RestrictSUIDSGID=yes"])
+    equal(options_named(line), {"ProtectKernelTunables=", "RestrictSUIDSGID="}, line)
+    server.run("curl -sf localhost:8001/health; systemctl stop trial")
 
 
 @ON_STOCK_KERNEL
