@@ -27,8 +27,7 @@ import unittest
 
 RECIPE = 2  # raise it when the layers change
 SUITE = "bookworm"
-KEYRINGS = ["/usr/share/keyrings/debian-archive-keyring.gpg",
-            "/usr/share/keyrings/debian-archive-keyring.pgp"]
+FETCH = pathlib.Path(__file__).resolve().parents[2] / "tools/fetch-test-runtimes"
 LAYERS = {"debian": ["python3"], "nginx": ["nginx"], "redis": ["redis-server"],
           "postgresql": ["postgresql"]}
 # What is in a folder where packages are installed, and not in an image.
@@ -144,19 +143,21 @@ def run(*command, **options):
 
 
 def bootstrap(target):
-    keyring = next((name for name in KEYRINGS if os.access(name, os.R_OK)), None)
-    if keyring is None or not shutil.which("debootstrap"):
-        raise Unavailable("debootstrap and debian-archive-keyring are needed")
-    mirror = os.environ.get("STASIS_DEBIAN_MIRROR") or "http://deb.debian.org/debian"
-    run("debootstrap", "--variant=minbase", "--include=" + ",".join(LAYERS["debian"]),
-        "--keyring=" + keyring, SUITE, str(target), mirror)
-    (target / "etc/passwd").write_text((target / "etc/passwd").read_text() +
-                                       "app:x:1000:1000:app:/home:/bin/sh\n")
-    (target / "etc/group").write_text((target / "etc/group").read_text() + "app:x:1000:\n")
+    _, folder, *reason = run(FETCH, f"root-{SUITE}").splitlines()[-1].split("\t")
+    if folder == "-":
+        raise Unavailable(reason[0])
+    target.mkdir()
+    run("tar", "-xf", f"{folder}/root.tar", "-C", target)
     # Nobody is told to go to the network by what an image was made with.
     (target / "etc/resolv.conf").write_text("")
     (target / "etc/hostname").write_text("localhost\n")
     (target / "etc/hosts").write_text("127.0.0.1 localhost\n::1 localhost\n")
+    # Its lists of packages are as old as the cache. A mirror that is seldom updated has lists past their week.
+    run_apt(target, "-o", "Acquire::Min-ValidTime=31536000", "update")
+    install_packages(target, LAYERS["debian"])
+    (target / "etc/passwd").write_text((target / "etc/passwd").read_text() +
+                                       "app:x:1000:1000:app:/home:/bin/sh\n")
+    (target / "etc/group").write_text((target / "etc/group").read_text() + "app:x:1000:\n")
 
 
 @contextlib.contextmanager
@@ -169,16 +170,22 @@ def mounted(kind, source, target, options=""):
         subprocess.run(["umount", "-l", str(target)], check=False)
 
 
+def run_apt(root, *arguments):
+    environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C.UTF-8",
+                   "PATH": PATH.partition("=")[2]}
+    with mounted("proc", "proc", root / "proc"), \
+            mounted("none", "/etc/resolv.conf", root / "etc/resolv.conf", "bind"), \
+            mounted("none", "/etc/hosts", root / "etc/hosts", "bind"):
+        run("chroot", str(root), "apt-get", "-qq", "-o", "Acquire::Retries=3", *arguments, env=environment)
+
+
 def install_packages(root, packages):
     """No service is started: there is a policy against it, as long as this takes."""
     policy = root / "usr/sbin/policy-rc.d"
     policy.write_text("#!/bin/sh\nexit 101\n")
     policy.chmod(0o755)
-    environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C.UTF-8",
-                   "PATH": PATH.partition("=")[2]}
     try:
-        run("chroot", str(root), "apt-get", "-qq", "-o", "Acquire::Retries=3", "install", "-y",
-            "--no-install-recommends", *packages, env=environment)
+        run_apt(root, "install", "-y", "--no-install-recommends", *packages)
     finally:
         policy.unlink()
 
@@ -237,10 +244,7 @@ def build_layers(work):
         for folder in (upper, scratch, merged):
             folder.mkdir(exist_ok=True)
         options = f"lowerdir={base},upperdir={upper},workdir={scratch}"
-        with mounted("overlay", "overlay", merged, options), \
-                mounted("proc", "proc", merged / "proc"), \
-                mounted("none", "/etc/resolv.conf", merged / "etc/resolv.conf", "bind"), \
-                mounted("none", "/etc/hosts", merged / "etc/hosts", "bind"):
+        with mounted("overlay", "overlay", merged, options):
             install_packages(merged, packages)
         write_layer(upper, work / f"{name}.tar")
     for name in [*LAYERS, "work", "merged"]:
