@@ -251,7 +251,7 @@ def captures(cluster, watch, count, tag):
         name = f"small-{tag}-{number}"
         cluster.apply(small_pod(number, tag))
         pid = machine.wait_until(lambda number=number: find_process(f"10{number:04}{tag}"),
-                                 f"the process of {name}", 60)
+                                 f"the process of {name}", 60, poll=0.01)
         frozen = freeze_moment(pid)
         machine.wait_until(lambda name=name: name in times_of(watch.lines()), name, 10)
         found.append((frozen - times_of(watch.lines())[name]) * 1000)

@@ -72,7 +72,7 @@ class GraphStory:
             states = (pod or {}).get("status", {}).get("containerStatuses", [{"state": {}}])
             return pod if "running" in states[0]["state"] else None
 
-        pid = self.bed.pid_of(wait_until(running, f"{name} to run", seconds))
+        pid = self.bed.pid_of(wait_until(running, f"{name} to run", seconds, poll=0.01))
         return wait_answer(pid, self.model.tokens, seconds), pid
 
     def scale(self, replicas):
@@ -111,7 +111,7 @@ class GraphStory:
                 raise Failure(checkpoint["status"]["message"])
             return checkpoint if phase == "Ready" and row().get("ready") else None
 
-        checkpoint = wait_until(settled, "the checkpoint", seconds)
+        checkpoint = wait_until(settled, "the checkpoint", seconds, poll=0.01)
         pod = self.bed.pod_of_job(checkpoint["status"]["jobName"])
         words = pod_models.parse_events(self.log(pod))
         self.warm, self.sums = words["warm"]["ids"], words["summed"]["sums"]

@@ -37,4 +37,4 @@ def wait_answer(pid, ask, seconds=60):
     def answer():
         found = in_network_of(pid, ask)
         return found if found and not (isinstance(found, dict) and "problem" in found) else None
-    return wait_until(answer, "an answer", seconds)
+    return wait_until(answer, "an answer", seconds, poll=0.01)
