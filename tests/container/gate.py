@@ -607,7 +607,7 @@ def test_label_that_a_restore_could_not_give(setup, snapshot, order, folder, mon
         pod.container.wait_text("waiting for a restore")
         (folder / "run-order").write_text(WITH_LABELS.format(folder, pod.container.pid, RUN_ORDER))
         (folder / "run-order").chmod(0o755)
-        monkeypatch.setitem(globals(), "RUN_ORDER", folder / "run-order")
+        monkeypatch.setattr("labelled.RUN_ORDER", folder / "run-order")
         (result,) = pod.order(order, snapshot if order is RESTORE else None).finish()
         equal((result["code"], result["final"]), ("label-restore", True))
         contains(result["message"], "SELinux", "container_t")
