@@ -137,6 +137,8 @@ def test_a_variable_that_always_differs_stops_the_saves(machine):
         expect_saved(machine, vllm(), variables={"RUN": number})
     contains(expect_unsaved(machine, vllm(), why="[auto-templates-differ]", variables={"RUN": "secret"}),
              "differs in the variable RUN")
+    expect_saved(machine, vllm())  # as the line has advised
+    expect_restored(machine, vllm())
     expect_saved(machine, vllm(), variables={"RUN": "secret"})
     check(not any("secret" in read(path) for path in machine.folder.glob("store/.auto/*")), "expected only digests")
 

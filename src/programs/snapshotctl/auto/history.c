@@ -156,6 +156,15 @@ static bool remove_if_old(int directory, const char *name, const struct history 
            unlinkat(directory, name, 0) == 0;
 }
 
+static bool has_any_part(const json_t *parts, const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        if (json_object_get(parts, json_string_value(json_array_get(names, i))))
+            return true;
+    }
+    return false;
+}
+
 struct history_siblings history_read_siblings(const char *state,
                                               const struct auto_identity *identity)
 {
@@ -176,8 +185,10 @@ struct history_siblings history_read_siblings(const char *state,
         if (text_starts_with(file, identity->id) || remove_if_old(directory, file, &other) ||
             other.version == 0 || !parts_share_program(parts, identity->parts))
             continue;
-        siblings.lone += !other.restored && parts_share_command(parts, identity->parts);
         names = parts_compare(identity->parts, parts);
+        /* A start without the variable that kept changing is worth a save. */
+        siblings.lone += !other.restored && parts_share_command(parts, identity->parts) &&
+                         has_any_part(identity->parts, names);
         if (json_array_size(names) == 0 || json_array_size(names) >= fewest)
             continue;
         fewest = json_array_size(names);
