@@ -78,7 +78,7 @@ struct preflight_request {
     bool device_memory_staged; /* device memory is copied to host memory first */
     bool device_memory_stored; /* the driver writes it to files, which no stream can replace */
 
-    const struct cuda_group *cuda; /* all processes with CUDA state; NULL: unknown */
+    const struct cuda_group *cuda; /* all processes with CUDA state; NULL: none */
     const char *driver_version;    /* of this machine, such as "580.65.06"; NULL or "": unknown */
     bool mig;                      /* a GPU of the tree is divided (MIG) */
     bool mps;                      /* the tree is a client of an MPS server */

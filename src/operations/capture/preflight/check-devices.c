@@ -68,14 +68,9 @@ static void report_nvidia_device(struct inspection *inspection, const struct ins
 {
     const struct process *process = inspected->process;
 
-    if (!inspection->request->cuda)
-        finding_add(inspection, "nvidia-without-cuda", PREFLIGHT_WARN, process, NULL,
-                    "%s is %s; it is unknown whether the process has CUDA state, which would "
-                    "release it",
-                    where, path);
-    else if (inspection_has_cuda(inspection, process->pid))
+    if (inspection_has_cuda(inspection, process->pid))
         return; /* the driver releases it for the checkpoint */
-    else if (was_forked_from_cuda(inspection, inspected))
+    if (was_forked_from_cuda(inspection, inspected))
         finding_add(inspection, "nvidia-inherited", PREFLIGHT_WARN, process, NULL,
                     "%s is %s, which its parent had open for CUDA", where, path);
     else if (!process_is_ending(process->pid)) /* such a process has no memory to compare */
