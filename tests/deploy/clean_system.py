@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clean systems of Debian, which have only what debootstrap puts into every one."""
 import contextlib
-import pathlib
 import shlex
 import subprocess
 
-from harness import SOURCE, Skip, equal, run
+from harness import SOURCE, equal, run, stores
 
 SUITES = ("bookworm", "trixie")
 
@@ -28,15 +27,6 @@ umount -l /old
 echo ready
 exec sleep infinity
 """
-
-
-def root_of(suite):
-    """An archive of a clean system; made once, outside of the checkout."""
-    answer = run(SOURCE / "tools/fetch-test-runtimes", f"root-{suite}", timeout=600).stdout
-    _, folder, *reason = answer.strip().split("\t")
-    if folder == "-":
-        raise Skip(f"no clean system of {suite}: {reason[0]}")
-    return pathlib.Path(folder, "root.tar")
 
 
 class System:
@@ -70,7 +60,7 @@ def clean_system(suite, shared):
     """A System of its own, in a mount namespace."""
     root = shared / suite
     root.mkdir()
-    run("tar", "-xpf", root_of(suite), "-C", root)
+    run("tar", "-xpf", stores.runtime(f"root-{suite}") / "root.tar", "-C", root)
     with subprocess.Popen(["unshare", "--mount", "sh", "-c", PREPARE, "sh", str(root), str(shared)],
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as keeper:
         try:
