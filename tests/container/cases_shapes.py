@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Containers of every shape, and what is refused."""
+import concurrent.futures
 import contextlib
 import json
 import errno
@@ -197,6 +198,28 @@ def test_exec(case):
     counting.expect_count(2)
     copy = case.restore_counting(case.target(usual(case), "busybox"))
     copy.expect_count(2)
+
+
+def test_probes_without_a_gap(case):
+    """As on a slow node: whenever the checkpoint looks, a probe is in the container."""
+    source, counting = start(case, usual(case), "busybox", COUNTER)
+
+    def start_probe():
+        probe = subprocess.Popen(["nsenter", f"--target={source.pid}", "--pid", "sh", "-c", "echo; read -r _"],
+                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        equal(probe.stdout.readline(), b"\n", "the first line of a probe")
+        return probe
+
+    probe = start_probe()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        checkpoint = pool.submit(case.checkpoint, source, "one", "--leave-running")
+        while not concurrent.futures.wait([checkpoint], timeout=0.2).done:
+            earlier, probe = probe, start_probe()
+            earlier.communicate()
+    probe.communicate()
+    checkpoint.result()
+    counting.expect_count(1)
+    case.restore_counting(case.target(usual(case), "busybox")).expect_count(1)
 
 
 def start_exec(container, *command):
@@ -610,6 +633,7 @@ def cases(kinds):
     yield "a target with fewer rights", test_more_rights
     yield "masked and read-only paths of /proc", test_masks
     yield "a session by exec, and a probe", test_exec
+    yield "probes that follow each other without a gap", test_probes_without_a_gap
     yield "a volume that the target lacks", test_missing_volume
     yield "a volume that the target lacks, without open files", test_missing_volume_without_open_files
     yield "a volume that the target lacks, with the current directory", test_current_directory_in_a_missing_volume

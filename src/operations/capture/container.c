@@ -148,50 +148,48 @@ uint64_t capture_container_file_bytes(const struct capture_container *container)
     return bytes;
 }
 
-/* Returns a live process in the container's pid namespace that is not in the tree, or 0. */
-static pid_t find_other_process(const struct capture_source *source, char **ret_name)
+/* True for a live process in the container's pid namespace that is not in the tree. */
+static bool read_other_process(const struct capture_source *source, pid_t pid, struct process *ret)
+{
+    struct namespaces namespaces;
+
+    if (namespaces_read(pid, &namespaces, NULL) < 0 ||
+        namespaces.inode[NAMESPACE_PID] !=
+            source->container->view.namespaces.inode[NAMESPACE_PID] ||
+        process_tree_find(&source->tree, pid) || process_read(pid, ret, NULL) < 0)
+        return false;
+    /* a process that the tree has just started belongs to the tree */
+    return ret->state != 'Z' && !process_tree_find(&source->tree, ret->ppid);
+}
+
+/* Only those that exist now count: on a slow node, one probe follows another without a gap. */
+int capture_container_check_others(const struct capture_source *source, struct error *error)
 {
     CLEANUP(free_ptr) pid_t *pids = NULL;
     size_t count = 0;
+    uint64_t deadline;
 
     (void)process_list(&pids, &count, NULL);
+    deadline = clock_now_usec() + (uint64_t)PROBE_TIMEOUT_MSEC * 1000;
     for (size_t i = 0; i < count; i++) {
-        CLEANUP(process_done) struct process process = PROCESS_INIT;
-        struct namespaces namespaces;
-
-        if (namespaces_read(pids[i], &namespaces, NULL) < 0 ||
-            namespaces.inode[NAMESPACE_PID] !=
-                source->container->view.namespaces.inode[NAMESPACE_PID] ||
-            process_tree_find(&source->tree, pids[i]) || process_read(pids[i], &process, NULL) < 0)
-            continue;
-        /* a process that the tree has just started belongs to the tree */
-        if (process.state != 'Z' && !process_tree_find(&source->tree, process.ppid)) {
-            *ret_name = process_name(&process);
-            return pids[i];
-        }
-    }
-    return 0;
-}
-
-int capture_container_check_others(const struct capture_source *source, struct error *error)
-{
-    uint64_t deadline = clock_now_usec() + (uint64_t)PROBE_TIMEOUT_MSEC * 1000;
-
-    for (;;) {
+        CLEANUP(process_done) struct process other = PROCESS_INIT;
         CLEANUP(free_ptr) char *name = NULL;
-        pid_t other = find_other_process(source, &name);
-        uint64_t now = clock_now_usec();
+        const uint64_t now = clock_now_usec();
         int status;
 
-        if (other == 0)
-            return 0;
+        if (!read_other_process(source, pids[i], &other))
+            continue;
         /* Probes and other short programs end by themselves within this time. */
-        if (now >= deadline)
-            return error_set(error, "container-exec", EOPNOTSUPP,
-                             "Process %d (%s) was started from outside the container (exec)",
-                             (int)other, name);
-        (void)process_await_end(other, (int)((deadline - now) / 1000) + 1, &status);
+        (void)process_await_end(other.pid, now < deadline ? (int)((deadline - now) / 1000) : 0,
+                                &status);
+        if (!process_alive(&other))
+            continue;
+        name = process_name(&other);
+        return error_set(error, "container-exec", EOPNOTSUPP,
+                         "Process %d (%s) was started from outside the container (exec)",
+                         (int)other.pid, name);
     }
+    return 0;
 }
 
 void capture_container_remove_links(int images, int root)
