@@ -357,6 +357,7 @@ def test_modules_are_hashed_while_the_start_is_busy(machine, home):
     start.wait_for(lambda: bytes_read() >= 48 << 20, "the hash of the module")
     (home / "go").touch()
     contains(start.line(), ", and saved ")
+    start.stop()
 
 
 def test_the_trace_ends_with_the_save_and_the_record_goes_on(machine, home):

@@ -151,6 +151,6 @@ def end_descendants():
 def command_of(pid):
     try:
         with open(f"/proc/{pid}/cmdline", "rb") as line:
-            return line.read().replace(b"\0", b" ").decode(errors="replace").strip()[:200]
+            return " ".join(line.read().replace(b"\0", b" ").decode(errors="replace").split())[:200]
     except OSError:
         return ""
