@@ -469,7 +469,8 @@ def ctr_input(terminal, log):
         yield its
         os.set_blocking(ours, False)
         with contextlib.suppress(BlockingIOError), open(log, "ab") as file:
-            file.write(os.read(ours, 65536))
+            while piece := os.read(ours, 65536):  # a terminal delivers 4 KiB at a time
+                file.write(piece)
     finally:
         os.close(ours)
         os.close(its)

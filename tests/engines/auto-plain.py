@@ -48,6 +48,7 @@ sys.exit(3)
 
 WAYS = {"plain": "", "cold": ", and saved ", "restored": "restored auto-"}
 LINE = re.compile(rb"snapshotctl: .*\n")
+LAST_LINES = (b"after\n", b"after\r\n")
 STOPS = {signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU}
 HARMLESS = {signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH}
 PASSED = sorted(signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP})
@@ -148,15 +149,23 @@ OUTPUTS = {
 
 
 def read_until_end(reader):
-    """A file has no other end than the caller's last line."""
+    """A file has no other end than the caller's last line. A terminal may deliver the end of that line apart."""
     text = bytearray()
     with open(reader, "rb", buffering=0) as file:
         def has_ended():
             text.extend(file.read(1 << 16))
-            return text.rstrip().endswith(b"after") or os.path.samestat(os.fstat(reader), os.stat("/dev/null"))
+            return text.endswith(LAST_LINES) or os.path.samestat(os.fstat(reader), os.stat("/dev/null"))
 
         wait_until(has_ended, "the end of the output", poll=0.001)
     return bytes(text)
+
+
+def test_the_last_line_is_read_to_its_end():
+    writer, reader = socket.socketpair(type=socket.SOCK_SEQPACKET)  # each read gets one piece
+    with writer:
+        for piece in b"after", b"\r", b"\n":
+            writer.send(piece)
+        equal(read_until_end(reader.detach()), b"after\r\n")
 
 
 def describe_descriptor(fd):

@@ -59,7 +59,8 @@ class Server:
         self.name, self.key = name, None
         started = machine.must("run", "--detach", "--name", name, *options, "--", *command)
         self.pid, self.log = started["pid"], pathlib.Path(started["log"])
-        self.port = int(wait_until(lambda: re.search(announcement, self.log.read_text(errors="replace")),
+        whole_line = announcement + r".*\n"  # or the port could lack digits
+        self.port = int(wait_until(lambda: re.search(whole_line, self.log.read_text(errors="replace")),
                                    f"{announcement!r} in {self.log}")[1])
 
     def request(self, path, body=None):
