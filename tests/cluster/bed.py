@@ -284,12 +284,13 @@ class Cluster:
         self.control.wait_answers()
 
     def enable_policies(self):
-        """Restarts the API server with the feature gate MutatingAdmissionPolicy, unless it has that."""
+        """Restarts the API server with the feature gate MutatingAdmissionPolicy, unless it has that. If an earlier
+        restart has failed, this one starts it, so that the remaining tests can run."""
         if not self.options.get("policies"):
+            self.stop_api_server()
             self.options["policies"] = True
             self.save()
-            self.stop_api_server()
-            self.start_api_server()
+        self.start_api_server()
 
     def load(self, image, archive=None):
         """Has an image on all nodes: one of pictures.py by name, or that in an archive, which takes the

@@ -120,7 +120,7 @@ class Control(Host):
             *(POLICY_GATE if self.cluster.options.get("policies") else []),
             # Names of nodes are in no DNS; and the addresses of services are not routed here, so
             # that the webhooks of a service are called by the addresses of its pods.
-            "--kubelet-preferred-address-types=InternalIP", "--enable-aggregator-routing=true")
+            "--kubelet-preferred-address-types=InternalIP", "--enable-aggregator-routing=true", port=PORT)
 
     def start_members(self):
         self.daemon("kube-controller-manager").start(

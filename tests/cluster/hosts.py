@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Simulated hosts for daemons: namespaces that a sleeping process holds, and a control group in every
 hierarchy. A daemon is known by the file of its process id, so that another program finds it."""
-import glob
+import contextlib
 import json
 import os
 import pathlib
+import select
 import signal
 import subprocess
 import sys
@@ -14,6 +15,12 @@ import machine
 from machine import Failure
 
 ENTER = 'for group in $0; do echo 0 >"$group/cgroup.procs" || exit 96; done; exec "$@"'
+BIND = """
+import socket, sys
+probe = socket.socket()
+probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+probe.bind(("", int(sys.argv[1])))
+"""
 
 
 def hierarchies():
@@ -87,6 +94,16 @@ def start_time(pid):
     return fields[19] if len(fields) > 19 else None
 
 
+def has_ended(pid):
+    """Its ports and locks stay in use until the last thread has ended, which may not be the first. A pidfd
+    becomes readable then."""
+    with contextlib.suppress(ProcessLookupError), open(os.pidfd_open(pid), "rb", buffering=0) as process:
+        poll = select.poll()
+        poll.register(process, select.POLLIN)
+        return bool(poll.poll(0))
+    return True
+
+
 class Daemon:
     """One process that goes on when this program ends."""
 
@@ -96,9 +113,12 @@ class Daemon:
         self.record = host.directory / f"{name}.pid"
         self.log = host.directory / f"{name}.log"
 
-    def start(self, *command, enter=True, environment=None):
+    def start(self, *command, enter=True, environment=None, port=None):
+        """port: one that it listens on. A daemon ends if that is still taken."""
         if self.pid is not None:
             return
+        if port:
+            machine.wait_until(lambda: self.host.is_port_free(port), f"a free port {port} for {self.name}")
         words = [str(word) for word in command]
         if enter:
             words = self.host.command(*words)
@@ -108,7 +128,7 @@ class Daemon:
                                        start_new_session=True, cwd=self.host.directory,
                                        env=environment or self.host.environment)
         self.record.write_text(json.dumps([process.pid, start_time(process.pid)]))
-        # Its end is seen by alive(); a zombie of ours counts as ended.
+        # Its end is seen by has_ended(); a zombie of ours counts as ended.
         CHILDREN.append(process)
 
     @property
@@ -117,16 +137,14 @@ class Daemon:
             pid, started = json.loads(self.record.read_text())
         except (OSError, ValueError):
             return None
-        return pid if machine.alive(pid) and start_time(pid) == started else None
+        return pid if start_time(pid) == started and not has_ended(pid) else None
 
     def kill(self, number=signal.SIGKILL):
         """Ends it, without a word by default; returns when it is gone."""
         pid = self.pid
         if pid is not None:
             os.kill(pid, number)
-            # Its ports stay in use until the last thread has ended, which may not be the first.
-            machine.wait_until(lambda: not any(machine.alive(os.path.basename(task)) for task in
-                                               glob.glob(f"/proc/{pid}/task/*")), f"the end of {self.name}", 60)
+            machine.wait_until(lambda: has_ended(pid), f"the end of {self.name}", 60)
         self.record.unlink(missing_ok=True)
         CHILDREN[:] = [child for child in CHILDREN if child.poll() is None]
 
@@ -184,6 +202,11 @@ class Host:
     def run(self, *command, **options):
         options.setdefault("env", self.environment)
         return machine.run(*self.command(*command), **options)
+
+    def is_port_free(self, port):
+        """As harness.processes.is_port_free(), in this network."""
+        done = self.run(sys.executable, "-I", "-S", "-c", BIND, port, check=False)
+        return "Address already in use" not in done.stderr
 
     def close(self):
         """Kills all that is inside, containers too; the namespaces end with it."""

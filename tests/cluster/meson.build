@@ -29,3 +29,4 @@ foreach name, run : clusters
   test('cluster/' + name, python, args: [harness_program, files(name + '.py'), run[1]],
     env: cluster_environment, suite: run[0], protocol: 'tap', timeout: name == 'stories' ? 4500 : 7200)
 endforeach
+test('cluster/daemons', python, args: [harness, files('test-daemons.py')], suite: 'lint', protocol: 'tap')

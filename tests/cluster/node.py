@@ -15,6 +15,7 @@ from hosts import Daemon, Host
 
 PAUSE = "localhost/pause:1"
 SOCKET = "/run/containerd/containerd.sock"
+KUBELET_PORT = 10250
 
 # Mounts that are made here are seen by no other node and not by the machine.
 SETUP = """
@@ -217,7 +218,8 @@ class Node(Host):
         self.kubelet.start(self.programs.path("kubelet"), "--config=/etc/kubernetes/kubelet.yaml",
                            "--maximum-dead-containers-per-container=2",
                            f"--kubeconfig={self.cluster.control.kubeconfig(user)}",
-                           f"--hostname-override={self.name}", f"--node-ip={self.address}", *labels)
+                           f"--hostname-override={self.name}", f"--node-ip={self.address}", *labels,
+                           port=KUBELET_PORT)
         if self.driver:
             self.driver.start_plugin()
 

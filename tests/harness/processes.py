@@ -37,6 +37,17 @@ def free_port():
         return probe.getsockname()[1]
 
 
+def is_port_free(port):
+    """Whether a server could listen there now. The end of the former one does not always free it at once."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("", port))
+        except OSError:
+            return False
+    return True
+
+
 def alive(pid):
     """Zombies are not alive."""
     fields = read(f"/proc/{pid}/stat").rpartition(")")[2].split()

@@ -29,7 +29,7 @@ from xml.etree import ElementTree
 
 from harness import namespaces
 from harness.checks import Failure, Skip, check
-from harness.processes import free_port, read, run
+from harness.processes import free_port, is_port_free, read, run
 from harness.programs import SOURCE
 from harness.waiting import wait_until
 
@@ -161,6 +161,8 @@ class Server:
 
     def start(self):
         """Also after stop(), with the same data and port."""
+        if self.process:
+            wait_until(lambda: is_port_free(self.port), f"a free port {self.port} for {self.name}")
         arguments, variables = self.configure()
         with open(self.folder / "server.log", "a") as log:
             self.process = subprocess.Popen([self.program, *map(str, arguments)], cwd=self.folder,
