@@ -8,8 +8,10 @@ test('release', python, args: [harness, files('test-release.py')],
   suite: 'lint', protocol: 'tap', timeout: 120)
 test('chart', python, args: [harness, files('test-chart.py')],
   suite: 'lint', protocol: 'tap', timeout: 120)
-test('fetch-criu', python, args: [harness, files('test-fetch-criu.py')],
+test('fetch-criu', python, args: [harness, files('test-fetch-criu.py'), '--tier', 'default'],
   suite: 'lint', protocol: 'tap', timeout: 120)
+test('long fetch-criu', python, args: [harness, files('test-fetch-criu.py'), '--tier', 'long'],
+  suite: 'deploy-long', protocol: 'tap', timeout: 300)
 test('examples', find_program('test-examples'), suite: 'lint', protocol: 'tap', timeout: 120)
 test('lint', find_program(tools / 'lint'), args: ['--tap', '--no-analyzer', '--build', meson.project_build_root()],
   suite: 'source', protocol: 'tap', timeout: 1600)

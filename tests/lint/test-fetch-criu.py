@@ -2,6 +2,7 @@
 """tools/fetch-criu while Debian moves on. The mirror is a folder that a key of the test signs, and its CRIU is a
 program that prints a version."""
 import email.utils
+import getpass
 import hashlib
 import os
 import pathlib
@@ -67,10 +68,12 @@ class Debian:
         self.folder = folder
         self.mirror = folder / "mirror"
         self.archive = folder / "snapshot/archive/debian" / ARCHIVED
+        self.choice_of_mirror = {"STASIS_DEBIAN_MIRROR": f"file:{self.mirror}"}
         self.prefix = folder / "machine/criu"
         self.pinned = [packages.build("criu", f"{NEWEST}-1"), packages.build("libc-renamed", "1")]
         table = "".join(f"{digest(package)} p/{package.name}\n" for package in self.pinned)
-        (folder / "fetch-criu").write_text(re.sub(r"(?m)(^[0-9a-f]{64} .*\n)+", table, SCRIPT))
+        script = re.sub(r"(?m)(^[0-9a-f]{64} .*\n)+", table, SCRIPT)
+        (folder / "fetch-criu").write_text(script.replace("http://deb.debian.org/debian", f"file:{folder}/main-server"))
 
     @staticmethod
     def put(server, *files):
@@ -78,7 +81,7 @@ class Debian:
         for file in files:
             shutil.copy(file, server / "pool/main/p")
 
-    def publish(self, suite, criu):
+    def publish(self, suite, criu, label="Debian"):
         """A suite with that build of CRIU, and a newer library than the pinned one."""
         dists, entries = self.mirror / "dists" / suite, []
         for name, version in (("criu", criu), ("libc-renamed", "2")):
@@ -90,14 +93,27 @@ class Debian:
         listing.parent.mkdir(parents=True, exist_ok=True)
         listing.write_text("\n".join(entries))
         (dists / "Release").write_text(
-            f"Codename: {suite}\nDate: {email.utils.formatdate(usegmt=True)}\nComponents: main\n"
+            f"Label: {label}\nCodename: {suite}\nDate: {email.utils.formatdate(usegmt=True)}\nComponents: main\n"
             f"Architectures: {self.packages.architecture}\n"
             f"SHA256:\n {digest(listing)} {listing.stat().st_size} {listing.relative_to(dists)}\n")
         self.packages.gpg("--output", dists / "InRelease", "--clearsign", dists / "Release")
 
+    def set_up_apt(self, *addresses):
+        """The script then has to find the mirror among these sources of the machine."""
+        apt = self.folder / "apt"
+        (apt / "lists/partial").mkdir(parents=True)
+        keyring = self.packages.folder / "keyring.gpg"
+        (apt / "sources").write_text("".join(f"deb [signed-by={keyring}] {one} forky main\n" for one in addresses))
+        settings = {"Dir::Etc::Parts": "/dev/null", "Dir::Etc::SourceList": apt / "sources",
+                    "Dir::Etc::SourceParts": "/dev/null", "Dir::State::Lists": apt / "lists", "Dir::Cache": apt,
+                    "Dir::State::status": "/dev/null", "APT::Sandbox::User": getpass.getuser()}
+        (apt / "apt.conf").write_text("".join(f'{name} "{value}";\n' for name, value in settings.items()))
+        self.choice_of_mirror = {"STASIS_DEBIAN_MIRROR": "", "APT_CONFIG": str(apt / "apt.conf")}
+        run("apt-get", "update", env={**os.environ, **self.choice_of_mirror})
+
     def fetch(self, *options):
         return run("bash", self.folder / "fetch-criu", *options, self.prefix, check=False, env={
-            **os.environ, "STASIS_DEBIAN_MIRROR": f"file:{self.mirror}",
+            **os.environ, **self.choice_of_mirror,
             "STASIS_DEBIAN_SNAPSHOT": f"file:{self.folder}/snapshot",
             "STASIS_DEBIAN_KEYRING": str(self.packages.folder / "keyring.gpg")})
 
@@ -137,9 +153,20 @@ def test_pinned_files_come_from_either_server(debian):
     equal(debian.expect(f"{NEWEST}-1"), "", "a current copy is kept without a word")
 
 
-def test_a_signed_rebuild_is_taken(debian):
+@pytest.mark.parametrize("kind", ["address", "list of mirrors", "none", "without the suite"])
+@pytest.mark.long(but=["list of mirrors"])
+def test_a_signed_rebuild_is_taken_from_debian_and_not_from_docker(debian, kind):
+    docker, listing = debian.folder / "docker/debian", debian.folder / "debian.list"
+    debian.publish("forky", f"{NEWEST}-2", label="Docker CE")
+    docker.parent.mkdir()
+    debian.mirror.rename(docker)
     debian.publish("forky", f"{NEWEST}-1+b1")
     debian.publish("trixie", f"{STABLE}-1")
+    listing.write_text(f"# the nearest first\nfile:{debian.mirror}\tpriority:1\n")
+    own = {"list of mirrors": [f"mirror+file://{listing}"], "none": []}.get(kind, [f"file:{debian.mirror}"])
+    debian.set_up_apt(f"file:{docker}", *own)
+    if kind in ("none", "without the suite"):
+        debian.mirror.rename(debian.folder / "main-server")
     debian.expect(f"{NEWEST}-1+b1")
 
 
