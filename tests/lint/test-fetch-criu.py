@@ -143,7 +143,40 @@ def empty_servers(packages, folder):
     return Debian(packages, pathlib.Path(folder))
 
 
+def put_files(folder, files):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+# As the first release of the script has made it, and with the licences of later ones.
+EARLIER_COPY = {"VERSION": "key forky-amd64-1\ncriu 4.2\n", "criu": "", "criu.bin": "", "lib/loader": "",
+                "licences/criu/copyright": ""}
+USED_FOLDERS = {"programs": {"bin/tool": "mine"}, "only lib": {"lib/libmine.so": "mine"}, "hidden": {".mine": "mine"},
+                "another VERSION": {"VERSION": "1.0\n"}, "added to a copy": {**EARLIER_COPY, "notes": "mine"},
+                "a file": {".": "mine"}}
+
+
+@pytest.mark.parametrize("kind", USED_FOLDERS)
+@pytest.mark.long(but=["programs"])
+def test_files_of_others_stay(debian, kind):
+    debian.put(debian.mirror, *debian.pinned)
+    put_files(debian.prefix, USED_FOLDERS[kind])
+    done = debian.fetch("--force")
+    equal(done.returncode, 1)
+    contains(done.stderr, "is not a folder" if kind == "a file" else "name a new or empty folder")
+    equal({name: (debian.prefix / name).read_text() for name in USED_FOLDERS[kind]}, USED_FOLDERS[kind])
+
+
+@pytest.mark.long
+def test_an_empty_folder_is_filled(debian):
+    debian.put(debian.mirror, *debian.pinned)
+    debian.prefix.mkdir(parents=True)
+    debian.expect(f"{NEWEST}-1")
+
+
 def test_pinned_files_come_from_either_server(debian):
+    put_files(debian.prefix, EARLIER_COPY)
     equal(debian.fetch("--check").returncode, 1)
     debian.put(debian.mirror, debian.pinned[1])
     debian.put(debian.archive, debian.pinned[0])
