@@ -69,7 +69,8 @@ class Debian:
         self.mirror = folder / "mirror"
         self.archive = folder / "snapshot/archive/debian" / ARCHIVED
         self.choice_of_mirror = {"STASIS_DEBIAN_MIRROR": f"file:{self.mirror}"}
-        self.prefix = folder / "machine/criu"
+        self.installed = folder / "machine"
+        self.prefix = self.installed / "usr/local/lib/stasis/criu"
         self.pinned = [packages.build("criu", f"{NEWEST}-1"), packages.build("libc-renamed", "1")]
         table = "".join(f"{digest(package)} p/{package.name}\n" for package in self.pinned)
         script = re.sub(r"(?m)(^[0-9a-f]{64} .*\n)+", table, SCRIPT)
@@ -208,13 +209,26 @@ def test_the_stable_release_is_the_last_resort(debian):
     debian.publish("forky", f"{NEWEST}0-1")
     debian.publish("trixie", f"{STABLE}-1+deb13u1")
     contains(debian.expect(f"{STABLE}-1+deb13u1"), f"forky has CRIU {NEWEST}0-1", "snapshotctl setup")
-    equal(debian.fetch("--check").returncode, 0)
+    equal([debian.fetch("--check", *more).returncode for more in ([], ["--stable"])], [1, 0])
+    equal(run(SOURCE / "deploy/arrange-files", debian.installed, debian.folder / "images", check=False).stderr,
+          f"arrange-files: {debian.prefix} is not the newest tested CRIU, which images need; "
+          "tools/fetch-criu renews it\n")
 
     debian.publish("sid", f"{NEWEST}-2")
     debian.expect(f"{NEWEST}-2")
 
     shutil.rmtree(debian.mirror / "dists/sid")
     contains(debian.expect(f"{NEWEST}-2", "--force"), "stays as it is")
+
+
+@pytest.mark.long
+def test_the_last_resort_is_kept_but_not_released(debian):
+    debian.publish("trixie", f"{STABLE}-1")
+    debian.expect(f"{STABLE}-1")
+    contains(debian.expect(f"{STABLE}-1"), f"keeps {STABLE}")
+    done = debian.fetch("--licences")
+    equal(done.returncode, 1)
+    contains(done.stderr, f"must not be the older {STABLE}")
 
 
 def test_nothing_is_taken_on_trust(debian):
