@@ -2,6 +2,11 @@ project('stasis', 'c', version: '0.7.0', license: 'Apache-2.0', meson_version: '
   default_options: ['c_std=c17', 'warning_level=2', 'optimization=2', 'debug=false',
                     'b_pie=true', 'prefix=/usr/local'])
 
+if host_machine.cpu_family() != 'x86_64'
+  error('Stasis builds only for x86-64, and not for ' + host_machine.cpu_family() + '. Its safeguards '
+    + 'around CRIU exist for no other processor. Without them, a checkpoint can damage the running program.')
+endif
+
 cc = meson.get_compiler('c')
 add_project_arguments(
   '-D_GNU_SOURCE',

@@ -274,7 +274,7 @@ def test_dropped(case):
 ASKING = """
 import ctypes, os, signal
 KEYCTL_GET_KEYRING_ID, SESSION = 0, -3
-keyctl = {"x86_64": 250, "aarch64": 219}[os.uname().machine]
+keyctl = 250
 os.setgroups([])
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 print("ready", flush=True)
@@ -297,7 +297,7 @@ def test_session(case):
     os.kill(copy.pid, signal.SIGUSR1)
     keys, _, groups = machine.wait_until(target.text, "an answer").partition(" ")
     equal(groups, "[]\n", "groups")
-    number = {"x86_64": 250, "aarch64": 219}[os.uname().machine]
+    number = 250  # keyctl(2)
     ours = ctypes.CDLL(None).syscall(number, 0, -3, 0)
     expect(int(keys) not in (-1, ours), f"another session keyring than {ours}, seen {keys}")
 

@@ -9,7 +9,6 @@ import functools
 import json
 import os
 import pathlib
-import platform
 import shutil
 import signal
 import stat
@@ -26,10 +25,9 @@ WORKLOAD, FAKE = program("tests/cuda/cuda-workload"), program("tests/lib/fake-cu
 ODD_WORKLOAD = program("tests/cuda/cuda-odd-workload")
 ENTRYPOINT = program("src/programs/entrypoint/restore-entrypoint")
 MAKE_BUNDLE = SOURCE / "tools/make-bundle"
-# Only made for x86-64.
-LIBRARY = program("src/host/gpu/memory/libstasis-gpumem.so") if platform.machine() == "x86_64" else None
+LIBRARY = program("src/host/gpu/memory/libstasis-gpumem.so")
 LARGE_FILE = 48 << 20
-PRELOADED = {"LD_PRELOAD": "/opt/share/" + pathlib.Path(LIBRARY).name} if LIBRARY else None
+PRELOADED = {"LD_PRELOAD": "/opt/share/" + pathlib.Path(LIBRARY).name}
 LIBRARIES = [path for path in ("/lib", "/lib64", "/usr/lib", "/usr/lib64") if os.path.isdir(path)]
 
 
@@ -40,7 +38,7 @@ class Setup:
         self.store = here.directory / "store"
         self.share = here.directory / "share"
         self.share.mkdir(mode=0o755)
-        for path in filter(None, (WORKLOAD, ODD_WORKLOAD, ENTRYPOINT, LIBRARY)):
+        for path in WORKLOAD, ODD_WORKLOAD, ENTRYPOINT, LIBRARY:
             shutil.copy(path, self.share)
         for name in os.listdir(FAKE):
             if ".so" in name and not os.path.isdir(os.path.join(FAKE, name)):
@@ -145,11 +143,6 @@ def stopped_in(root):
     return [pid for pid in tree(root) if ") T " in machine.read(f"/proc/{pid}/stat")]
 
 
-def need_library():
-    if not LIBRARY:
-        raise Skip("there is no library for this architecture")
-
-
 def verify(container, number):
     """The workload's answer, from device memory; the entrypoint passes the signal on."""
     container.kill(signal.SIGUSR1)
@@ -213,8 +206,6 @@ def restored_into(container):
 @pytest.mark.long(but=["direct"])
 def test_another_gpu(setup, gpus, env):
     """A container gets its own GPU, although the machine still has the one of the source"""
-    if env is None:
-        need_library()
     uuid = gpus[0][0].split()[1]
     places = [{"devices": [file], "env": {**env, "FAKE_CUDA_CONFIG": "/own/gpus"},
                "more_mounts": [(setup.own_config(line), "/own", "rbind,ro")]} for line, file in gpus]
@@ -251,7 +242,6 @@ def test_another_driver(setup):
 
 def test_handed_over(setup):
     """Device memory of a program that preloads the library leaves and returns by descriptor"""
-    need_library()
     source = setup.workload("--processes", "2", "--idle-child", env=PRELOADED)
     verify(source, 1)
     # Saved while device memory is, into the same files.
@@ -276,7 +266,6 @@ def test_handed_over(setup):
 @pytest.mark.long
 def test_copies_in_one_network(setup):
     """Processes that open memory by CUDA IPC find those of their own copy"""
-    need_library()
     source = setup.run("/opt/share/" + pathlib.Path(ODD_WORKLOAD).name, "opens", env=PRELOADED)
     source.wait_text("ready")
     verify(source, 1)
@@ -294,7 +283,6 @@ def test_copies_in_one_network(setup):
 @pytest.mark.long
 def test_handed_over_by_users(setup):
     """The same for a user who is not root, and in a user namespace"""
-    need_library()
     setup.device.chmod(0o666)
     device = (setup.device, "/dev/nvidia-stand-in", "bind")
     for name, options in (("user", {"user": "1000:1000", "no_new_privileges": True}),
@@ -315,7 +303,6 @@ def test_handed_over_by_users(setup):
 @pytest.mark.long
 def test_other_library(setup):
     """A target in which the library is missing or another one is refused, and told so"""
-    need_library()
     folder = setup.here.directory / "library"
     folder.mkdir(mode=0o755)
     library = folder / pathlib.Path(LIBRARY).name
@@ -339,7 +326,6 @@ def test_other_library(setup):
 @pytest.mark.long
 def test_preloaded_by_the_entrypoint(setup):
     """A command that smart-entrypoint starts hands its device memory over, unless told otherwise"""
-    need_library()
     program = "/opt/share/" + pathlib.Path(WORKLOAD).name
     for word, path in (("direct", "direct"), ("driver", "staged"), ("auto", "staged")):
         source = setup.run("/usr/local/lib/stasis/libexec/smart-entrypoint", program,
@@ -366,7 +352,6 @@ spec:
 
 def test_preloaded_by_a_pod(setup):
     """A pod that is shaped to be saved gets the library from the agent's image, whoever its user is"""
-    need_library()
     manifest = setup.here.directory / "pod.yaml"
     manifest.write_text(POD)
     done = setup.snapshotctl("shape", "--source", "--manifest", manifest, "--checkpoint-id", "pod",
@@ -407,7 +392,6 @@ def test_preloaded_by_a_pod(setup):
 @pytest.mark.long
 def test_preloaded_where_it_works(setup):
     """In an image whose C library does not take the library, the command starts without it"""
-    need_library()
     folder = setup.here.directory / "loader"
     folder.mkdir(mode=0o755)
     loader = folder / "ld-linux-x86-64.so.2"
@@ -458,7 +442,6 @@ def test_failures(setup):
 def test_death_of_the_agent(setup, own_network, point):
     """The container gets its device memory back when the agent and its operation are killed"""
     del own_network
-    need_library()
     node = setup.agent_node
     mounts = [(path, path, "ro") for path in LIBRARIES]
     mounts += [(setup.share, "/opt/share", "ro"), (setup.config, "/machine", "ro")]

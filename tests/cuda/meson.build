@@ -43,23 +43,21 @@ suites += {
   'cuda/storage': {'long': true, 'also': 'sanitized'},
 }
 # Where the preload library is (src/host/gpu/memory/).
-if host_machine.cpu_family() == 'x86_64'
-  suite_programs += gpumem_preload
-  suites += {
-    'cuda/direct': {'long': true, 'slow': true, 'also': 'sanitized'},
-    'cuda/direct-faults': {'only_long': true, 'slow': true},
-    'cuda/entry-points': {},
-    'cuda/flips': {'only_long': true},
-    'cuda/gpu-worker': {'long': true},
-    'cuda/groups': {'long': true, 'also': 'sanitized'},
-    'cuda/library-versions': {},
-    'cuda/models': {'long': true},
-    'cuda/object-store': {'long': true, 'suite': 'stores'},
-    'cuda/pools': {'long': true},
-    'cuda/ranks': {'long': true, 'also': 'sanitized'},
-    'cuda/slow-store': {'only_long': true},
-    'cuda/suspended': {'long': true, 'also': 'sanitized'},
-    'cuda/unchanged': {},
-    'cuda/upload': {'long': true},
-  }
-endif
+suite_programs += gpumem_preload
+suites += {
+  'cuda/direct': {'long': true, 'slow': true, 'also': 'sanitized'},
+  'cuda/direct-faults': {'only_long': true, 'slow': true},
+  'cuda/entry-points': {},
+  'cuda/flips': {'only_long': true},
+  'cuda/gpu-worker': {'long': true},
+  'cuda/groups': {'long': true, 'also': 'sanitized'},
+  'cuda/library-versions': {},
+  'cuda/models': {'long': true},
+  'cuda/object-store': {'long': true, 'suite': 'stores'},
+  'cuda/pools': {'long': true},
+  'cuda/ranks': {'long': true, 'also': 'sanitized'},
+  'cuda/slow-store': {'only_long': true},
+  'cuda/suspended': {'long': true, 'also': 'sanitized'},
+  'cuda/unchanged': {},
+  'cuda/upload': {'long': true},
+}

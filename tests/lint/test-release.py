@@ -206,3 +206,14 @@ def test_templates():
     for first, second in pairs.items():
         equal((SOURCE / first).read_text().rpartition("---\n")[2].strip(),
               (SOURCE / second).read_text().strip())
+
+
+def test_nothing_is_built_or_offered_for_arm64(tmp_path):
+    cross = tmp_path / "arm64.ini"
+    cross.write_text("[binaries]\nc = 'cc'\n[host_machine]\nsystem = 'linux'\ncpu_family = 'aarch64'\n"
+                     "cpu = 'aarch64'\nendian = 'little'\n")
+    done = run("meson", "setup", "--cross-file", cross, tmp_path / "build", SOURCE)
+    equal(done.returncode, 1)
+    contains(done.stdout, "Stasis builds only for x86-64, and not for aarch64")
+    lines = (SOURCE / "debian/control").read_text().splitlines()
+    equal({line for line in lines if line.startswith("Architecture:")}, {"Architecture: amd64"})

@@ -47,12 +47,10 @@ suites += {
   'root/suite': {'long': true, 'slow': true, 'leaks': false, 'also': 'sanitized'},
   'root/working-set': {'also': 'core'},
 }
-if host_machine.cpu_family() == 'x86_64'
-  suite_programs += [amx_stand_in,
-    executable('sequence-workload', 'sequence-workload.c', dependencies: threads, override_options: uninstrumented),
-    executable('uprobes-workload', 'uprobes-workload.c', override_options: uninstrumented)]
-  suites += {'root/amx': {'long': true}, 'root/stable-criu': {}, 'root/uprobes': {'long': true}}
-endif
+suite_programs += [amx_stand_in,
+  executable('sequence-workload', 'sequence-workload.c', dependencies: threads, override_options: uninstrumented),
+  executable('uprobes-workload', 'uprobes-workload.c', override_options: uninstrumented)]
+suites += {'root/amx': {'long': true}, 'root/stable-criu': {}, 'root/uprobes': {'long': true}}
 
 # Sanitizers need what the agent gives up, so this runs in other builds only.
 if get_option('b_sanitize') == 'none'

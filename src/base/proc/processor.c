@@ -8,7 +8,6 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/text.h"
 
-#if defined(__x86_64__)
 #define FEATURES_LINE "flags"
 
 /* What glibc, OpenSSL, OpenBLAS and oneDNN look for, as far as all supported kernels show it. A
@@ -26,16 +25,6 @@ static bool is_listed(const char *name)
 
     return strstr(listed_features, word) != NULL;
 }
-#else
-#define FEATURES_LINE "Features"
-
-/* On arm64, the line lists the hardware capabilities that programs get from the kernel. All of them
- * count except "evtstrm", which is a setting of the timer and adds no instructions. */
-static bool is_listed(const char *name)
-{
-    return !text_equal(name, "evtstrm");
-}
-#endif
 
 /* Returns a copy of the first line "KEY : VALUE" of the features, without its key. */
 static char *find_features_line(const char *information)

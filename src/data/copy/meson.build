@@ -1,5 +1,5 @@
 copy_objects = []
-if host_machine.cpu_family() == 'x86_64' and cc.has_argument('-mprefer-vector-width=256')
+if cc.has_argument('-mprefer-vector-width=256')
   # The hash functions and the codec for floats with wider registers, chosen at run time.
   # Without optimization, their vectors would be in memory, and tests would crawl.
   foreach name, kernels : {

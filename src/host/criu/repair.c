@@ -135,7 +135,6 @@ bool repair_is_needed(const struct undo_log *log)
            log->halted != 0 || has_leftovers(log) || has_connections(log);
 }
 
-#if defined(__x86_64__)
 /* A system call that the thread was making for CRIU has made something that is not in the log. */
 static void add_last_call(struct undo_log *log, pid_t thread)
 {
@@ -221,26 +220,6 @@ static bool is_in_criu_code(const struct undo_log *log, pid_t thread)
     }
     return false;
 }
-#else
-static void add_last_call(struct undo_log *log, pid_t thread)
-{
-    (void)log;
-    (void)thread;
-}
-
-static void remove_leftovers(struct undo_log *log, pid_t thread)
-{
-    (void)log;
-    (void)thread;
-}
-
-static bool is_in_criu_code(const struct undo_log *log, pid_t thread)
-{
-    (void)log;
-    (void)thread;
-    return false;
-}
-#endif
 
 /* `thread` was sent a SIGSTOP before CRIU released it, so the whole process is stopped. */
 static void repair_stopped(struct undo_log *log, pid_t thread, bool removes)

@@ -217,9 +217,6 @@ int trace_start(int process, struct trace **ret_trace, struct error *error)
 
     memset(trace->links, -1, sizeof trace->links);
     trace->ring_bytes = choose_ring_bytes();
-#ifndef __x86_64__
-    return error_set(error, "reads-unknown", 0, "Stasis can trace a start only on x86-64");
-#endif
     if (access(KERNEL_TYPES_PATH, R_OK) < 0)
         return error_set(error, "reads-unknown", -errno,
                          "Can't trace a start without " KERNEL_TYPES_PATH);

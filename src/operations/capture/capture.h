@@ -4,8 +4,8 @@
  * snapshot is published, the source continues as if nothing had happened.
  *
  * Known faults:
- * - The guards that repair a source after CRIU was killed may fail for 32-bit programs and on other
- *   processors than x86-64, and don't run while a debugger traces CRIU.
+ * - The guards that repair a source after CRIU was killed may fail for 32-bit programs, and don't
+ *   run while a debugger traces CRIU.
  * - A process without the GPU library is lost if others take its GPU memory just after the check
  *   that it is free, or if NVML does not report who uses the GPU. With the library, that is not
  *   checked. A snapshot of a source that was to continue is completed all the same.

@@ -45,14 +45,10 @@ static int check_features(const char *needed, struct error *error)
  * ARCH_GET_XCOMP_SUPP). */
 static bool has_amx(void)
 {
-#if defined(__x86_64__)
     enum { GET_SUPPORTED = 0x1021, TILE_DATA = 18 };
     uint64_t mask = 0;
 
     return syscall(SYS_arch_prctl, GET_SUPPORTED, &mask) == 0 && mask >> TILE_DATA & 1;
-#else
-    return false;
-#endif
 }
 
 int restore_check_processor(const struct restore *restore, struct error *error)

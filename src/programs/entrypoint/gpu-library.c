@@ -17,7 +17,6 @@
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 
-/* The library exists only for x86-64. */
 #define LOADER "/lib64/ld-linux-x86-64.so.2"
 #define INJECTED_LIBRARY ENTRYPOINT_DIRECTORY "/" PART_GPU_LIBRARY
 

@@ -23,21 +23,11 @@ enum { ARGUMENTS_MAXIMUM = 8192 };
 
 static long call_kernel(long number, const void *first, const void *second, const void *third)
 {
-#if defined(__x86_64__)
     __asm__ volatile("syscall"
                      : "+a"(number)
                      : "D"(first), "S"(second), "d"(third)
                      : "rcx", "r11", "memory");
     return number;
-#elif defined(__aarch64__)
-    register long x8 __asm__("x8") = number, x0 __asm__("x0") = (long)first;
-    register const void *x1 __asm__("x1") = second, *x2 __asm__("x2") = third;
-
-    __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2) : "memory");
-    return x0;
-#else
-#error "no system calls for this architecture"
-#endif
 }
 
 /* glibc passes the arguments of main() to constructors. For a script, they begin with its

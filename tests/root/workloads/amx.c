@@ -10,7 +10,6 @@
 #include "common.h"
 #include "held-registers.h"
 
-#if defined(__x86_64__)
 /* arch_prctl(2); Documentation/arch/x86/xstate.rst */
 enum {
     GET_SUPPORTED = 0x1021,
@@ -105,18 +104,6 @@ static int check(uint64_t n)
     PASS_ON(worker_expect(&modest, "its signal stack", 1, SMALL_STACK));
     return test_registers_check(n);
 }
-#else
-static int setup(void)
-{
-    return skip_kind("another kind of processor");
-}
-
-static int check(uint64_t n)
-{
-    (void)n;
-    return 0;
-}
-#endif
 
 const struct workload_kind kind_amx = {
     .name = "amx",

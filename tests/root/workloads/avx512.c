@@ -3,7 +3,6 @@
 #include "common.h"
 #include "held-registers.h"
 
-#if defined(__x86_64__)
 static void begin(void)
 {
 }
@@ -40,12 +39,6 @@ static int setup(void)
         return skip_kind("the processor has no AVX-512");
     return test_registers_start(&registers);
 }
-#else
-static int setup(void)
-{
-    return skip_kind("another kind of processor");
-}
-#endif
 
 const struct workload_kind kind_avx512 = {
     .name = "avx512",

@@ -130,12 +130,10 @@ workload_static = executable(
 )
 
 # What is preloaded into CRIU, with registers of AVX-512 in place of tiles (amx.py).
-if host_machine.cpu_family() == 'x86_64'
-  amx_stand_in = shared_module('criu-inside-stand-in', criu_inside_sources,
-    name_prefix: '',
-    include_directories: source_dir,
-    c_args: '-DAMX_STAND_IN',
-    gnu_symbol_visibility: 'hidden',
-    override_options: ['b_sanitize=none', 'b_coverage=false', 'b_lundef=false'],
-    install: false)
-endif
+amx_stand_in = shared_module('criu-inside-stand-in', criu_inside_sources,
+  name_prefix: '',
+  include_directories: source_dir,
+  c_args: '-DAMX_STAND_IN',
+  gnu_symbol_visibility: 'hidden',
+  override_options: ['b_sanitize=none', 'b_coverage=false', 'b_lundef=false'],
+  install: false)

@@ -209,13 +209,11 @@ int criu_images_defer_state(int directory, bool strict, bool *ret_reserves, stru
     (void)unlinkat(directory, RESERVE_FILE, 0);
     (void)unlinkat(directory, CALLS_FILE, 0);
     (void)unlinkat(directory, SUBREAPERS_FILE, 0);
-#if defined(__x86_64__)
     r = defer_all(&deferral, error);
     if (r == 0 && deferral.count > 0)
         r = image_write_file(directory, DEFERRED_STATE_FILE, deferral.records,
                              deferral.count * sizeof *deferral.records, error);
     *ret_reserves = deferral.reserves;
-#endif
     free(deferral.records);
     json_decref(deferral.seen);
     return r;

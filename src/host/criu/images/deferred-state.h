@@ -9,9 +9,9 @@
 
 /*
  * Removes the state from the images in `directory` and writes it to a file beside them. It also
- * corrects timers of threads and permissions of inherited memory. Works on x86-64 only; elsewhere
- * nothing is changed. 32-bit programs are left as they are, or refused with "program-32-bit" if
- * `strict`. `ret_reserves`: whether a process has more private memory than CRIU can map beside its
- * addresses (host/criu/images/reserve.h). "criu-images", "disk-full", "system".
+ * corrects timers of threads and permissions of inherited memory. 32-bit programs are left as they
+ * are, or refused with "program-32-bit" if `strict`. `ret_reserves`: whether a process has more
+ * private memory than CRIU can map beside its addresses (host/criu/images/reserve.h).
+ * "criu-images", "disk-full", "system".
  */
 int criu_images_defer_state(int directory, bool strict, bool *ret_reserves, struct error *error);

@@ -291,11 +291,7 @@ static int write_ended_core(const struct session_tree *tree, const struct member
     Criu__TaskCore task = CRIU__TASK_CORE__INIT;
     Criu__Core core = CRIU__CORE__INIT;
 
-#if defined(__aarch64__)
-    core.machine = 3;
-#else
-    core.machine = 1;
-#endif
+    core.machine = 1; /* x86-64 */
     core.has_machine = true;
     core.task = &task;
     task.has_state = task.has_exit_code = task.has_personality = task.has_flags = task.has_blocked =
@@ -413,11 +409,6 @@ int criu_images_fix_sessions(int directory, bool change, struct error *error)
 
     if (r == 0)
         r = move_orphans(&tree, error);
-#if !defined(__x86_64__)
-    if (r == 0 && tree.changed)
-        r = error_set(error, "session-divided", EOPNOTSUPP,
-                      "Adopted processes can only be restored on x86-64");
-#endif
     if (r < 0 || !change)
         return r;
     if (tree.changed) {

@@ -228,11 +228,9 @@ int criu_images_fix_shared_files(int directory, struct error *error)
     if (r < 0)
         return r;
     order_socket_pairs(&arrangement);
-#if defined(__x86_64__)
     for (size_t i = 0; r == 0 && i < arrangement.count; i++) {
         if (arrangement.entries[i].watches)
             r = defer_watches(&arrangement, &arrangement.entries[i], error);
     }
-#endif
     return r == 0 && arrangement.changed ? write_files_image(&arrangement, error) : r;
 }

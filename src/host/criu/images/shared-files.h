@@ -16,6 +16,6 @@
 
 #include "base/basic/error.h"
 
-/* Changes files.img in `directory` where necessary. Epoll instances are corrected on x86-64 only.
+/* Changes files.img in `directory` where necessary.
  * "criu-images", "disk-full", "out-of-memory", "system". */
 int criu_images_fix_shared_files(int directory, struct error *error);

@@ -8,7 +8,6 @@ gpumem_preload_sources = files('driver-functions.c', 'vault.c',
 # The way into the driver is written for one architecture (preload/enter.S); elsewhere device memory
 # takes the driver's own path.
 gpumem_preload = []
-if host_machine.cpu_family() == 'x86_64'
 gpumem_preload = shared_module('stasis-gpumem', gpumem_preload_sources,
   name_prefix: 'lib',
   include_directories: source_dir, dependencies: [threads, dl],
@@ -19,7 +18,6 @@ gpumem_preload = shared_module('stasis-gpumem', gpumem_preload_sources,
     '-Wl,--as-needed'],
   override_options: ['b_sanitize=none', 'b_coverage=false', 'b_lundef=false', 'b_lto=false'],
   install: true, install_dir: libexecdir)
-endif
 
 gpumem_lib = static_library('gpumem', 'buffer.c', 'client.c', 'direct.c', 'driver-functions.c',
   'fill.c', 'gpu.c', 'load.c',

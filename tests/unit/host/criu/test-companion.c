@@ -24,8 +24,6 @@
 #include "host/criu/inside/guard/undo-log.h"
 #include "host/criu/inside/quirks/companion.h"
 
-#if defined(__x86_64__)
-
 enum { ROUNDS = 100, ANSWER_MSEC = 60000 };
 
 /* What the companion reads and writes, 8 bytes each. */
@@ -154,9 +152,3 @@ int main(void)
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
-#else
-int main(void)
-{
-    return 77;
-}
-#endif

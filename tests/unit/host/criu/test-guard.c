@@ -31,8 +31,6 @@
 #include "host/criu/guard.h"
 #include "host/criu/inside/guard/undo-log.h"
 
-#if defined(__x86_64__)
-
 enum { ROUNDS = 100, TIMEOUT_SECONDS = 30, KILLS = 20, STOPPED_MSEC = 100 };
 
 /* Shared with the source. */
@@ -355,9 +353,3 @@ int main(void)
     }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
-#else
-int main(void)
-{
-    return 77;
-}
-#endif

@@ -21,7 +21,6 @@
 
 #include "host/criu/inside/core/tracee.h"
 
-#if defined(__x86_64__)
 #include <cpuid.h>
 
 /* State component 2 has the upper halves of the registers ymm0 to ymm15. */
@@ -228,9 +227,3 @@ int main(void)
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
-#else
-int main(void)
-{
-    return 77; /* skipped */
-}
-#endif

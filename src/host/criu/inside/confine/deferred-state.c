@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/confine/deferred-state.h"
 
-#if defined(__x86_64__)
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -130,16 +129,3 @@ int deferred_state_restore(pid_t thread)
                        strerror(-r));
     return r;
 }
-#else
-
-void deferred_state_begin(int images)
-{
-    (void)images;
-}
-
-int deferred_state_restore(pid_t thread)
-{
-    (void)thread;
-    return 0;
-}
-#endif

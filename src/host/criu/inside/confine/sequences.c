@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/confine/sequences.h"
 
-#if defined(__x86_64__)
-
 #include <errno.h>
 #include <linux/rseq.h>
 #include <stddef.h>
@@ -54,14 +52,3 @@ int sequences_before_request(long request, pid_t thread)
         return r;
     return syscall(SYS_ptrace, PTRACE_POKEDATA, thread, field, 0UL) < 0 ? -errno : 0;
 }
-
-#else
-
-int sequences_before_request(long request, pid_t thread)
-{
-    (void)request;
-    (void)thread;
-    return 0;
-}
-
-#endif

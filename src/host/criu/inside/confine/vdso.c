@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/confine/vdso.h"
 
-#if defined(__x86_64__)
 #include <elf.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -235,4 +234,3 @@ int vdso_restore(struct tracee *tracee, int proc, uint64_t data, uint64_t code, 
         r = map_beside_old_vdso(tracee, proc, code, old, length, &own);
     return r;
 }
-#endif

@@ -7,7 +7,6 @@
 
 #include "host/criu/inside/core/tracee.h"
 
-#if defined(__x86_64__)
 /*
  * Gives a restored process the vDSO of this kernel. `data`, `code`, `end`: addresses of the old
  * data and code, and the end of the code. A copy of the old code is there now, and nothing at the
@@ -19,4 +18,3 @@
  * within it. Returns 0 or a negative errno.
  */
 int vdso_restore(struct tracee *tracee, int proc, uint64_t data, uint64_t code, uint64_t end);
-#endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/core/calls.h"
 
-#if defined(__x86_64__)
 #include <errno.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -64,4 +63,3 @@ int calls_make(struct tracee *tracee, uint32_t process)
         tracee_unmap(tracee, page, PAGE);
     return r;
 }
-#endif

@@ -51,7 +51,6 @@ void syscalls_begin(void)
 
 /* System calls without the C library, whose syscall() this file replaces. Returns the result of the
  * kernel: a negative errno on failure. */
-#if defined(__x86_64__)
 static long raw_syscall(long number, const long a[6])
 {
     register long r10 __asm__("r10") = a[3];
@@ -65,26 +64,6 @@ static long raw_syscall(long number, const long a[6])
                      : "rcx", "r11", "memory");
     return result;
 }
-#elif defined(__aarch64__)
-static long raw_syscall(long number, const long a[6])
-{
-    register long x8 __asm__("x8") = number;
-    register long x0 __asm__("x0") = a[0];
-    register long x1 __asm__("x1") = a[1];
-    register long x2 __asm__("x2") = a[2];
-    register long x3 __asm__("x3") = a[3];
-    register long x4 __asm__("x4") = a[4];
-    register long x5 __asm__("x5") = a[5];
-
-    __asm__ volatile("svc 0"
-                     : "+r"(x0)
-                     : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4), "r"(x5)
-                     : "memory");
-    return x0;
-}
-#else
-#error "no system calls for this processor"
-#endif
 
 static rlim_t parse_limit(char **cursor)
 {

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/core/tracee.h"
 
-#if defined(__x86_64__)
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -350,4 +349,3 @@ int tracee_return(struct tracee *tracee)
     (void)sigprocmask(SIG_SETMASK, &tracee->own_blocked, NULL);
     return r;
 }
-#endif

@@ -16,7 +16,6 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#if defined(__x86_64__)
 #include <signal.h>
 #include <sys/user.h>
 
@@ -79,4 +78,3 @@ int tracee_leave_code(struct tracee *tracee);
 /* Puts the thread back into the state in which it was borrowed. Call it after each successful
  * tracee_borrow(). Returns 0 or a negative errno. */
 int tracee_return(struct tracee *tracee);
-#endif

@@ -17,7 +17,6 @@
 #include "host/criu/inside/core/tracee.h"
 #include "host/criu/inside/guard/undo-log.h"
 
-#if defined(__x86_64__)
 enum {
     CODE_32 = 0x23,               /* segment selector of 32-bit code */
     HEAD = 64,                    /* bytes at the begin of CRIU's code that are searched */
@@ -210,22 +209,3 @@ EXPORTED pid_t wait4(pid_t pid, int *status, int options, struct rusage *usage)
     *status = SIGTRAP << 8 | 0x7f; /* stopped by SIGTRAP */
     return trapped;
 }
-#else
-int breakpoints_before_request(long request, pid_t thread)
-{
-    (void)request;
-    (void)thread;
-    return 0;
-}
-
-bool breakpoints_replace_request(long request, pid_t thread, const void *address, void *data,
-                                 long *ret)
-{
-    (void)request;
-    (void)thread;
-    (void)address;
-    (void)data;
-    (void)ret;
-    return false;
-}
-#endif

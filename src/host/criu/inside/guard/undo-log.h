@@ -85,11 +85,7 @@ enum undo_log_guarded {
 };
 
 /* The register set with all but the general registers (elf.h). */
-#if defined(__x86_64__)
 #define UNDO_LOG_STATE_SET NT_X86_XSTATE
-#else
-#define UNDO_LOG_STATE_SET NT_PRFPREG
-#endif
 
 /* Maps the log in CRIU, and waits until the guard traces CRIU. `fd`: the shared memory. The calling
  * thread has to be the one that traces. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/memory/amx.h"
 
-#if defined(__x86_64__)
 #include <cpuid.h>
 #include <elf.h>
 #include <errno.h>
@@ -424,32 +423,3 @@ int amx_after_request(long request, pid_t thread, const void *address, void *dat
 #endif
     return report_amx_error(r, thread, "can't save the use of tiles");
 }
-#else
-
-void amx_begin(int images)
-{
-    (void)images;
-}
-
-int amx_before_request(long request, pid_t thread)
-{
-    (void)request;
-    (void)thread;
-    return 0;
-}
-
-int amx_finish(pid_t thread)
-{
-    (void)thread;
-    return 0;
-}
-
-int amx_after_request(long request, pid_t thread, const void *address, void *data)
-{
-    (void)request;
-    (void)thread;
-    (void)address;
-    (void)data;
-    return 0;
-}
-#endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/memory/reserve.h"
 
-#if defined(__x86_64__)
 #include <stddef.h>
 #include <sys/syscall.h>
 
@@ -50,4 +49,3 @@ int reserve_put(struct tracee *tracee, uint32_t process)
     }
     return r;
 }
-#endif

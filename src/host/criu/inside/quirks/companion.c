@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/quirks/companion.h"
 
-#if defined(__x86_64__)
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -188,4 +187,3 @@ int companion_run(struct tracee *tracee, int proc, unsigned long code,
         r = tracee_write(tracee, code + length, calls, count * sizeof *calls);
     return r < 0 ? r : start_companion(tracee, proc, code);
 }
-#endif

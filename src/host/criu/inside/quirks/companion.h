@@ -14,7 +14,6 @@
 
 #include "host/criu/inside/core/tracee.h"
 
-#if defined(__x86_64__)
 /* One system call. All addresses are in the memory of the process. */
 struct companion_call {
     uint64_t number; /* the number of the system call; not 0, which ends the list */
@@ -39,4 +38,3 @@ void companion_unmap(struct tracee *tracee, unsigned long code);
  * with an error. */
 int companion_run(struct tracee *tracee, int proc, unsigned long code,
                   const struct companion_call *calls, size_t count);
-#endif

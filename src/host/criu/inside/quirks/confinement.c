@@ -4,7 +4,6 @@
 #include "host/criu/inside/core/descriptors.h"
 #include "host/criu/inside/core/inside.h"
 
-#if defined(__x86_64__)
 #include <elf.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -444,24 +443,3 @@ int confinement_finish(pid_t thread)
     }
     return report_confinement_error(r, thread, "can't be restored");
 }
-#else
-
-void confinement_begin(int images)
-{
-    (void)images;
-}
-
-int confinement_after_request(long request, pid_t thread, const void *address)
-{
-    (void)request;
-    (void)thread;
-    (void)address;
-    return 0;
-}
-
-int confinement_finish(pid_t thread)
-{
-    (void)thread;
-    return 0;
-}
-#endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/criu/inside/quirks/protection.h"
 
-#if defined(__x86_64__)
 #include <cpuid.h>
 #include <elf.h>
 #include <errno.h>
@@ -309,22 +308,3 @@ int protection_finish(pid_t thread)
                        (int)thread, strerror(-r));
     return r < 0 ? r : returned;
 }
-#else
-
-void protection_begin(int images)
-{
-    (void)images;
-}
-
-int protection_save_mappings(int directory, int smaps)
-{
-    (void)directory;
-    return smaps;
-}
-
-int protection_finish(pid_t thread)
-{
-    (void)thread;
-    return 0;
-}
-#endif
