@@ -34,6 +34,23 @@ def test_doctor_reports_and_decides(store):
     equal(os.listdir(store.root), [])
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root traces")
+def test_doctor_shows_why_the_verifier_refuses_the_trace(store, tmp_path):
+    # With another licence, the BPF programs may not call the helpers that they need.
+    code = pathlib.Path(PROGRAM).read_bytes()
+    licence = code.index(b"GPL\0", code.index(b"\x7fELF\2\1\1" + bytes(9) + b"\1\0\xf7\0"))
+    changed = tmp_path / "snapshotctl"
+    changed.write_bytes(code[:licence] + b"own" + code[licence + 3:])
+    changed.chmod(0o755)
+    without_criu = {**os.environ, "STASIS_CRIU": "/nonexistent/criu"}
+    quiet, verbose = (subprocess.run([changed, "--root", store.root, "doctor", *options], env=without_criu, text=True,
+                                     capture_output=True, check=False) for options in ([], ["--verbose"]))
+    if "The kernel refuses to trace" not in quiet.stdout or "Operation not permitted" in verbose.stderr:
+        raise Skip("no BPF program gets as far as the verifier here")
+    equal(quiet.stderr, "")
+    contains(verbose.stderr, "GPL", "libbpf: ")
+
+
 def findings_of(store, **environment):
     """What `doctor` finds: a message for each code."""
     done = store.run("doctor", "--json", env=environment)

@@ -2,7 +2,7 @@
 /*
  * The log of long-running programs: lines on standard error. Each line is one write(2), so that
  * lines of several processes do not mix. Depends on the C library only, because static programs use
- * it. Libraries do not log: they return errors.
+ * it. Libraries return errors, and log only details that are too long for one.
  */
 #pragma once
 

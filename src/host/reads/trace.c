@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/perf_event.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -19,6 +20,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
 #include "base/basic/file.h"
+#include "base/basic/log.h"
 #include "base/basic/mount.h"
 #include "base/basic/text.h"
 #include "base/proc/cgroups.h"
@@ -38,6 +40,8 @@ enum {
     EMPTYING_USEC = 2000,
     TRACE_POINTS = 2,
     STATUS_MAXIMUM = 1 << 20,
+    /* The verifier's log can have megabytes, and its reason is at the end. */
+    LOGGED_BYTES = 4096,
 };
 
 /* The object file of trace.bpf.c, from embed-object.py. */
@@ -153,13 +157,33 @@ static void remove_waiting_event(struct trace *trace)
     free(waiting);
 }
 
+static int log_libbpf_message(enum libbpf_print_level level, const char *format, va_list arguments)
+    __attribute__((format(printf, 2, 0)));
+
+/* An errno does not say why the kernel refuses a program. Only the warnings of libbpf do. */
+static int log_libbpf_message(enum libbpf_print_level level, const char *format, va_list arguments)
+{
+    CLEANUP(free_ptr) char *message = NULL;
+    char *rest;
+
+    if (level != LIBBPF_WARN)
+        return 0;
+    rest = message = text_vformat(format, arguments);
+    if (strlen(message) > LOGGED_BYTES)
+        rest = strchrnul(message + strlen(message) - LOGGED_BYTES, '\n');
+    for (const char *line; (line = strsep(&rest, "\n"));)
+        if (*line)
+            log_fields(LOG_LEVEL_DEBUG, NULL, "%s", line);
+    return 0;
+}
+
 static int load_trace_programs(struct trace *trace, bool is_classic)
 {
     struct bpf_program *program;
     void *state;
     int r;
 
-    (void)libbpf_set_print(NULL);
+    (void)libbpf_set_print(log_libbpf_message);
     trace->object = bpf_object__open_mem(trace_object, trace_object_bytes, NULL);
     if (!trace->object)
         return -errno;

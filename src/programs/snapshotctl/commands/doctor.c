@@ -9,6 +9,7 @@
 #include "base/basic/clock.h"
 #include "base/basic/interrupt.h"
 #include "base/basic/json-build.h"
+#include "base/basic/log.h"
 #include "base/basic/text.h"
 #include "data/store/store.h"
 #include "operations/doctor/machine.h"
@@ -123,6 +124,8 @@ int doctor_examine_machine(const struct invocation *invocation, struct error *er
     if (r < 0)
         return r;
     request.root = store_staging_directory(store);
+    if (invocation->verbose)
+        log_set_level("debug");
     machine_examine(&request, &findings, &speed);
     examine_node(&findings);
     if (!store_directory(store))
