@@ -3,17 +3,23 @@
  * The files are cut into blocks, and two groups of threads go through them. Many *scouts* read one
  * page of each block. That costs a disk little, and makes a streamed image fetch the whole block. A
  * few *readers* read the rest, so that the snapshot's own reads never wait behind a long queue.
+ *
+ * Each file is opened only once. Unless its FUSE daemon asks otherwise (FOPEN_KEEP_CACHE), every
+ * open(2) drops all cached pages of a file, also those that the restored program has mapped.
  */
 #include "host/state/working-set-prefetch.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/basic/array.h"
@@ -50,6 +56,15 @@ struct file_block {
     uint64_t grains; /* that are in the working set */
 };
 
+/* What the threads share of a file of the list. */
+struct prefetched_file {
+    pthread_mutex_t lock; /* for all members */
+    int fd;               /* open from its first block until the readers have ended its last */
+    uint64_t size;
+    size_t blocks_left;
+    bool is_on_root_mount;
+};
+
 /* In shared memory. A file is its index plus 1 here, and is one of the root's mount. */
 struct prefetch_status {
     atomic_uint_least64_t progress_usec; /* when a thread last ended a block */
@@ -68,6 +83,7 @@ struct file_prefetch {
     int root;
     const struct credentials *creator;
     uint64_t root_mount;
+    struct prefetched_file *files; /* as in the list */
     struct file_block *blocks;
     size_t count;
     atomic_size_t next_read, next_scouted;
@@ -148,6 +164,12 @@ static void plan_blocks(struct file_prefetch *prefetch)
         else
             grains_left -= grains;
     }
+    prefetch->files = allocate(files * sizeof *prefetch->files);
+    for (size_t file = 0; file < files; file++)
+        prefetch->files[file] =
+            (struct prefetched_file){.lock = PTHREAD_MUTEX_INITIALIZER, .fd = -1};
+    for (size_t i = 0; i < prefetch->count; i++)
+        prefetch->files[prefetch->blocks[i].file].blocks_left++;
 }
 
 static char *read_listed_path(const json_t *list, size_t file)
@@ -195,11 +217,20 @@ static int find_missing_grains(const struct file_block *block, struct open_block
     return 0;
 }
 
-/* Leaves `fd` closed if the file is gone or shorter. */
-static int open_as_creator(const struct file_prefetch *prefetch, const struct file_block *block,
-                           unsigned thread, struct open_block *open)
+/* Once the program runs, even one open(2) on a FUSE volume could drop what it has read. */
+static bool is_too_late_to_open(const struct file_prefetch *prefetch, int handle)
 {
-    CLEANUP(free_ptr) char *path = read_listed_path(prefetch->list, block->file);
+    struct statfs st;
+
+    return prefetch->status->program != 0 && fstatfs(handle, &st) == 0 &&
+           st.f_type == FUSE_SUPER_MAGIC;
+}
+
+/* Leaves `fd` closed if the file is gone. */
+static int open_as_creator(const struct file_prefetch *prefetch, uint32_t index, unsigned thread)
+{
+    struct prefetched_file *file = &prefetch->files[index];
+    CLEANUP(free_ptr) char *path = read_listed_path(prefetch->list, index);
     CLEANUP(impersonation_end) struct impersonation impersonation = IMPERSONATION_INIT;
     CLEANUP(close_fd) int handle = -1;
     struct stat st;
@@ -209,25 +240,60 @@ static int open_as_creator(const struct file_prefetch *prefetch, const struct fi
         return 0;
     if (path && path[0] == '/')
         handle = file_find_regular(prefetch->root, path, &st);
-    if (handle < 0 || (uint64_t)st.st_size <= block->offset)
+    if (handle < 0 || st.st_size == 0)
         return 0;
-    if (prefetch->root_mount && find_mount_id(handle) == prefetch->root_mount)
-        prefetch->status->pending[thread] = block->file + 1;
-    open->length = MIN((uint64_t)st.st_size - block->offset, (uint64_t)BLOCK_BYTES);
-    open->fd = file_reopen(handle);
-    return open->fd < 0 ? open->fd : 0;
+    file->size = (uint64_t)st.st_size;
+    file->is_on_root_mount = prefetch->root_mount && find_mount_id(handle) == prefetch->root_mount;
+    if (file->is_on_root_mount)
+        prefetch->status->pending[thread] = index + 1;
+    else if (is_too_late_to_open(prefetch, handle))
+        return 0;
+    file->fd = file_reopen(handle);
+    if (file->fd < 0)
+        return file->fd;
+    (void)posix_fadvise(file->fd, 0, 0, POSIX_FADV_RANDOM);
+    return 0;
+}
+
+/* Gives the block a duplicate of its file's descriptor, which a reader may close meanwhile. Leaves
+ * `fd` closed if the file is gone, shorter, or already read. */
+static int share_descriptor(const struct file_prefetch *prefetch, const struct file_block *block,
+                            unsigned thread, struct open_block *open)
+{
+    struct prefetched_file *file = &prefetch->files[block->file];
+    int r = 0;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (file->fd < 0 && file->blocks_left > 0)
+        r = open_as_creator(prefetch, block->file, thread);
+    if (file->fd >= 0 && file->size > block->offset) {
+        if (file->is_on_root_mount)
+            prefetch->status->pending[thread] = block->file + 1;
+        open->length = MIN(file->size - block->offset, (uint64_t)BLOCK_BYTES);
+        open->fd = fd_duplicate(file->fd, 0);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    return r;
+}
+
+static void count_block_as_read(const struct file_prefetch *prefetch,
+                                const struct file_block *block)
+{
+    struct prefetched_file *file = &prefetch->files[block->file];
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (--file->blocks_left == 0)
+        close_fd(&file->fd);
+    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* mincore(2) needs our own rights: to others, it reports every page as cached. */
 static int open_file_block(const struct file_prefetch *prefetch, const struct file_block *block,
                            unsigned thread, struct open_block *open)
 {
-    const int r = open_as_creator(prefetch, block, thread, open);
+    const int r = share_descriptor(prefetch, block, thread, open);
 
-    if (r < 0 || open->fd < 0)
-        return r;
-    (void)posix_fadvise(open->fd, 0, 0, POSIX_FADV_RANDOM);
-    return find_missing_grains(block, open);
+    return r < 0 || open->fd < 0 ? r : find_missing_grains(block, open);
 }
 
 /* FUSE counts read(2) as work in the background, of which it permits about a dozen at once. A fault
@@ -300,6 +366,8 @@ static int prefetch_next_blocks(void *context, unsigned thread, const atomic_boo
             r = reads ? read_missing_grains(prefetch, block, &open, buffer)
                       : scout_block(block, &open);
         end_block(prefetch->status, thread, r);
+        if (reads)
+            count_block_as_read(prefetch, block);
     }
     return 0;
 }
@@ -315,6 +383,7 @@ static size_t skip_cached_blocks(const struct file_prefetch *prefetch)
         end_block(prefetch->status, 0, open_file_block(prefetch, &prefetch->blocks[i], 0, &open));
         if (open.missing)
             break;
+        count_block_as_read(prefetch, &prefetch->blocks[i]);
     }
     return i;
 }

@@ -1,4 +1,4 @@
-foreach name : ['file-digests', 'kept-files',
+foreach name : ['file-digests', 'kept-files', 'prefetch-on-fuse',
     'resources', 'shared-memory', 'socket-links', 'socket-options', 'working-set']
   test(name,
     executable('test-' + name, 'test-' + name + '.c',
