@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -388,14 +389,14 @@ static size_t skip_cached_blocks(const struct file_prefetch *prefetch)
     return i;
 }
 
-/* It may outlive the restore, so it keeps none of its locks, pipes and signal handling. */
+/* It may outlive the restore, so it keeps none of its locks, pipes and signal handling. Its own
+ * socket stays open for has_prefetch_ended(). */
 static int run_prefetch(int socket, void *context)
 {
     struct file_prefetch *prefetch = context;
     size_t first, threads;
 
-    (void)socket;
-    fd_close_others(0, &prefetch->root, 1);
+    fd_close_others(0, (const int[]){prefetch->root, socket}, 2);
     (void)signal(SIGTERM, SIG_DFL);
     (void)prctl(PR_SET_NAME, "stasis-prefetch");
     (void)!chdir("/");
@@ -445,6 +446,15 @@ bool file_prefetch_await(struct file_prefetch *prefetch, int msec)
     return true;
 }
 
+/* The OOM killer may have ended it in a read. Unlike wait(2), its socket shows that to any process.
+ */
+static bool has_prefetch_ended(const struct file_prefetch *prefetch)
+{
+    struct pollfd end = {.fd = prefetch->leaf.socket};
+
+    return poll(&end, 1, 0) > 0 && end.revents & POLLHUP;
+}
+
 struct prefetch_trouble file_prefetch_find_trouble(const struct file_prefetch *prefetch,
                                                    unsigned seconds)
 {
@@ -454,7 +464,8 @@ struct prefetch_trouble file_prefetch_find_trouble(const struct file_prefetch *p
     if (file)
         return (struct prefetch_trouble){read_listed_path(prefetch->list, file - 1),
                                          status->number};
-    if (!status || clock_now_usec() < status->progress_usec + (uint64_t)seconds * 1000000)
+    if (!status || clock_now_usec() < status->progress_usec + (uint64_t)seconds * 1000000 ||
+        has_prefetch_ended(prefetch))
         return (struct prefetch_trouble){0};
     for (size_t i = 0; i < THREADS && !file; i++)
         file = status->pending[i];

@@ -31,8 +31,8 @@ struct prefetch_trouble {
     int number; /* why its storage has failed, as an errno; 0: it does not answer */
 };
 
-/* Finds a file that could not be read, or one that is being read while no read has ended for
- * `seconds`. A process that was forked after the start may call it, too. */
+/* Finds a file that could not be read, or one that a living prefetch is reading while no read has
+ * ended for `seconds`. A process that was forked after the start may call it, too. */
 struct prefetch_trouble file_prefetch_find_trouble(const struct file_prefetch *prefetch,
                                                    unsigned seconds);
 

@@ -79,19 +79,35 @@ int target_check_image_reads(const struct container_restore *restore, struct err
                : 0;
 }
 
-void target_blame_image(struct container_restore *restore, struct error *error)
+/* A read that hangs makes a step wait, until a time limit ends or the read fails for CRIU. */
+static bool may_come_from_stall(const struct error *error)
+{
+    static const char *const symptoms[] = {
+        "restore-timeout", "criu-timeout", "criu-failed",   "helper-hung",
+        "hook-timeout",    "wake-failed",  "canary-silent", NULL};
+
+    return error_is_one_of(error, symptoms);
+}
+
+/* A read that fails can end almost any step. A file that can't be read also counts as changed. */
+static bool may_come_from_failed_read(const struct error *error)
 {
     static const char *const unrelated[] = {"interrupted", "target-image", "image-unreadable",
                                             NULL};
+
+    return error->code && !error_is_one_of(error, unrelated) &&
+           !text_starts_with(error->code, "snapshot-") && !text_starts_with(error->code, "store-");
+}
+
+void target_blame_image(struct container_restore *restore, struct error *error)
+{
     CLEANUP(free_ptr) char *trouble = NULL;
     int number;
 
-    if (error_is_one_of(error, unrelated))
-        return;
     if (error_is(error, "criu-failed"))
         (void)file_prefetch_await(restore->common.prefetch, VERDICT_MSEC);
     trouble = describe_image_trouble(restore, &number);
-    if (!trouble)
+    if (!trouble || !(number ? may_come_from_failed_read(error) : may_come_from_stall(error)))
         return;
     error->code = "image-unreadable";
     (void)error_wrap(error, 0, "%s, so the restore has failed", trouble);

@@ -78,7 +78,7 @@ void target_watch_image(struct container_restore *restore);
 /* Refuses a copy of which the prefetch has found a page unreadable. Error: "image-unreadable". */
 int target_check_image_reads(const struct container_restore *restore, struct error *error);
 
-/* Changes the error to "image-unreadable" if such a file fails or hangs. */
+/* Changes the error to "image-unreadable" if such a file fails or hangs, and can be its cause. */
 void target_blame_image(struct container_restore *restore, struct error *error);
 
 /* Reads the rights of the target (authority.c). Error: "seccomp-unreadable". */

@@ -206,6 +206,24 @@ static void test_the_image_is_read_beside_the_program(void **state)
     assert_int_equal(count_late_opens(volume, volume->mount, "/slow", "/model"), 1);
 }
 
+static void test_a_killed_prefetch_is_not_stalled(void **state)
+{
+    const struct volume *volume = *state;
+    json_auto_t *list = json_pack("[o]", describe_file("/slow", PAGE));
+    struct file_prefetch *prefetch = file_prefetch_start(list, volume->mount, NULL);
+    CLEANUP(free_ptr) char *stalled = NULL;
+
+    await_slow_open(volume);
+    stalled = file_prefetch_find_trouble(prefetch, 0).path;
+    assert_non_null(stalled);
+    assert_string_equal(stalled, "/slow");
+    assert_int_equal(kill(volume->opener, SIGKILL), 0);
+    assert_int_equal(kill(volume->daemon, SIGCONT), 0);
+    child_await_end(volume->opener);
+    assert_null(file_prefetch_find_trouble(prefetch, 0).path);
+    file_prefetch_free(prefetch, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, mount_volume, unmount_volume)
 
 int main(void)
@@ -214,6 +232,7 @@ int main(void)
         TEST(test_the_program_finds_the_prefetched_pages),
         TEST(test_a_volume_is_not_opened_beside_the_program),
         TEST(test_the_image_is_read_beside_the_program),
+        TEST(test_a_killed_prefetch_is_not_stalled),
     };
     CLEANUP(close_fd) int device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
 
