@@ -2,11 +2,16 @@
 #include "host/engine/unsupported.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/json-build.h"
 #include "base/basic/json-member.h"
+#include "base/basic/text.h"
 #include "host/engine/command-line.h"
 #include "host/engine/profile.h"
+
+#define BLANKS " \t\r\n"
 
 static bool rule_covers_text(const json_t *rule, const char *text)
 {
@@ -14,25 +19,53 @@ static bool rule_covers_text(const json_t *rule, const char *text)
            !json_member_occurs_in(rule, "except", text);
 }
 
-static bool exceeds_limit(const json_t *rule, const struct hook_target *target,
-                          const json_t *arguments)
+/* The value of a variable that turns a switch off. */
+static bool means_false(const char *value)
 {
-    const json_t *above = json_object_get(rule, "above");
+    static const char *const spellings[] = {"", "0", "false", "no", "off"};
+    const char *word = value + strspn(value, BLANKS);
+    const size_t length = strcspn(word, BLANKS);
+
+    if (word[length + strspn(word + length, BLANKS)])
+        return false;
+    for (size_t i = 0; i < sizeof spellings / sizeof spellings[0]; i++)
+        if (strlen(spellings[i]) == length && strncasecmp(word, spellings[i], length) == 0)
+            return true;
+    return false;
+}
+
+/* As in Python's argparse, --no-NAME overrides the variable of --NAME, and the last one counts. */
+static bool is_switched_on(const json_t *rule, const json_t *arguments, const char *variable)
+{
+    const json_t *flags = json_object_get(rule, "flags");
+
+    for (size_t i = json_array_size(arguments); i > 0; i--) {
+        const char *word = json_string_value(json_array_get(arguments, i - 1));
+        const bool negates = word && text_starts_with(word, "--no-");
+        json_auto_t *as_is = json_build("[O]", json_array_get(arguments, i - 1));
+        json_auto_t *positive =
+            negates ? json_build("[o]", json_sprintf("--%s", word + strlen("--no-"))) : NULL;
+
+        if (arguments_have_any(as_is, flags))
+            return true;
+        if (arguments_have_any(positive, flags))
+            return false;
+    }
+    return variable && !means_false(variable);
+}
+
+static bool exceeds_limit(const json_t *rule, const struct hook_target *target,
+                          const json_t *arguments, const char *variable)
+{
+    const json_t *above = json_object_get(rule, "above"), *flags = json_object_get(rule, "flags");
     int number, limit = (int)json_integer_value(above);
 
     if (json_is_object(above) &&
         !profile_flag_number(target, arguments, json_object_get(above, "flags"), &limit))
         return false;
-    return profile_flag_number(target, arguments, json_object_get(rule, "flags"), &number) &&
-           number > limit;
-}
-
-static bool rule_covers_variables(const json_t *rule, const struct hook_target *target)
-{
-    CLEANUP(free_ptr)
-    char *value = hook_target_setting(target, NULL, json_object_get(rule, "variables"));
-
-    return value && rule_covers_text(rule, value);
+    if (arguments_have_any(arguments, flags))
+        return profile_flag_number(target, arguments, flags, &number) && number > limit;
+    return variable && text_to_int(variable, &number) == 0 && number > limit;
 }
 
 static bool rule_covers_arguments(const json_t *rule, const struct hook_target *target,
@@ -40,15 +73,17 @@ static bool rule_covers_arguments(const json_t *rule, const struct hook_target *
 {
     const json_t *flags = json_object_get(rule, "flags"), *with = json_object_get(rule, "with");
     json_auto_t *values = json_array();
+    CLEANUP(free_ptr)
+    char *variable = hook_target_setting(target, NULL, json_object_get(rule, "variables"));
 
     if (with && !arguments_have_any(arguments, with))
         return false;
     if (json_object_get(rule, "above"))
-        return exceeds_limit(rule, target, arguments);
-    if (!arguments_have_any(arguments, flags))
-        return rule_covers_variables(rule, target);
+        return exceeds_limit(rule, target, arguments, variable);
     if (!json_object_get(rule, "only") && !json_object_get(rule, "except"))
-        return true;
+        return is_switched_on(rule, arguments, variable);
+    if (!arguments_have_any(arguments, flags))
+        return variable && rule_covers_text(rule, variable);
     arguments_append_values(values, arguments, flags);
     for (size_t i = 0; i < json_array_size(values); i++)
         if (rule_covers_text(rule, json_string_value(json_array_get(values, i))))

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The profiles of Dynamo's workers. */
+/* The profiles of Dynamo's workers, and the rules that they share with SGLang. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -48,12 +48,27 @@ static void test_a_worker_has_the_variables_of_its_engine(void **state)
     }
 }
 
+struct rule_case {
+    const char *line, *variable;
+    bool saved;
+};
+
+static void expect_verdicts(const struct rule_case *cases, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        json_auto_t *profile = profile_of_script(cases[i].line, NULL);
+        json_auto_t *arguments = shell_command(cases[i].line);
+        json_auto_t *environment = json_pack("[s]", cases[i].variable);
+        const struct hook_target target = {.arguments = arguments, .environment = environment};
+
+        if ((profile_check_arguments(profile, &target, NULL) == 0) != cases[i].saved)
+            fail_msg("%s with \"%s\"", cases[i].line, cases[i].variable);
+    }
+}
+
 static void test_a_worker_with_a_connector_is_refused(void **state)
 {
-    static const struct {
-        const char *line, *variable;
-        bool saved;
-    } cases[] = {
+    static const struct rule_case cases[] = {
         {"dynamo.vllm -tp 2 --disaggregation-mode decode", "", true},
         {"dynamo.vllm --kv-transfer-config {NixlConnector}", "", false},
         {"dynamo.vllm --kv-transfer-config {OffloadingConnector}", "", true},
@@ -75,15 +90,101 @@ static void test_a_worker_with_a_connector_is_refused(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < COUNT(cases); i++) {
-        json_auto_t *profile = profile_of_script(cases[i].line, NULL);
-        json_auto_t *arguments = shell_command(cases[i].line);
-        json_auto_t *environment = json_pack("[s]", cases[i].variable);
-        const struct hook_target target = {.arguments = arguments, .environment = environment};
+    expect_verdicts(cases, COUNT(cases));
+}
 
-        if ((profile_check_arguments(profile, &target, NULL) == 0) != cases[i].saved)
-            fail_msg("%s with \"%s\"", cases[i].line, cases[i].variable);
-    }
+static void test_sglang_with_an_external_cache_is_refused(void **state)
+{
+    static const struct rule_case cases[] = {
+        {"sglang serve --disaggregation-mode prefill", "", false},
+        {"sglang serve --enable-lmcache", "", false},
+        {"sglang serve --hicache-storage-backend mooncake", "", false},
+        {"sglang serve --enable-flexkv", "", false},
+        {"sglang serve --radix-cache-backend=flexkv", "", false},
+        {"sglang serve --enable-unified-cache-external-linker", "", false},
+        {"sglang serve --disaggregation-mode null --hicache-storage-backend file", "", true},
+        {"sglang serve --radix-cache-backend own --tokenizer-worker-num 2", "", true},
+        {"dynamo.sglang --enable-flexkv", "", false},
+    };
+
+    (void)state;
+    expect_verdicts(cases, COUNT(cases));
+}
+
+static void test_a_worker_that_ignores_the_restored_engine_is_refused(void **state)
+{
+    static const struct rule_case cases[] = {
+        {"dynamo.vllm --embedding-worker", "", false},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=true", false},
+        {"dynamo.vllm --classify-worker", "", false},
+        {"dynamo.vllm", "DYN_VLLM_CLASSIFY_WORKER=true", false},
+        {"dynamo.vllm --disaggregation-mode encode", "", false},
+        {"dynamo.vllm", "DYN_VLLM_DISAGGREGATION_MODE=encode", false},
+        {"dynamo.vllm --realtime --embedding-worker-processes 1", "", true},
+        {"dynamo.sglang --embedding-worker", "", false},
+        {"dynamo.sglang", "DYN_SGL_EMBEDDING_WORKER=true", false},
+        {"dynamo.sglang --rerank-worker", "", false},
+        {"dynamo.sglang", "DYN_SGL_RERANK_WORKER=true", false},
+        {"dynamo.sglang --image-diffusion-worker", "", false},
+        {"dynamo.sglang", "DYN_SGL_IMAGE_DIFFUSION_WORKER=true", false},
+        {"dynamo.sglang --video-generation-worker", "", false},
+        {"dynamo.sglang", "DYN_SGL_VIDEO_GENERATION_WORKER=true", false},
+        {"dynamo.sglang --dedicated-mm-encoder", "", false},
+        {"dynamo.sglang", "DYN_SGL_DEDICATED_MM_ENCODER=true", false},
+        {"dynamo.sglang --dllm-algorithm LowConfidence", "", false},
+        {"dynamo.sglang --disaggregation-mode encode", "", false},
+        {"dynamo.sglang --enable-multimodal --disaggregation-mode pd", "", true},
+    };
+
+    (void)state;
+    expect_verdicts(cases, COUNT(cases));
+}
+
+static void test_what_dynamo_rejects_in_snapshot_mode_is_refused(void **state)
+{
+    static const struct rule_case cases[] = {
+        {"dynamo.vllm", "DYN_VLLM_HEADLESS=1", false},
+        {"dynamo.vllm --embedding-worker --embedding-worker-processes 2", "", false},
+        {"dynamo.sglang --gateway-workers 2", "", false},
+        {"dynamo.sglang", "DYN_SGL_GATEWAY_WORKERS=2", false},
+        {"dynamo.sglang", "DYN_SGL_GATEWAY_WORKERS=1", true},
+        {"dynamo.sglang --gateway-workers 1", "DYN_SGL_GATEWAY_WORKERS=2", true},
+        {"dynamo.sglang --tokenizer-worker-num 2", "", false},
+        {"dynamo.trtllm --modality multimodal", "", false},
+        {"dynamo.trtllm", "DYN_TRTLLM_MODALITY=video_diffusion", false},
+        {"dynamo.trtllm --modality text", "DYN_TRTLLM_ENCODE_ENDPOINT=", true},
+        {"dynamo.trtllm --encode-endpoint dyn://a.b.c", "", false},
+        {"dynamo.trtllm", "DYN_TRTLLM_ENCODE_ENDPOINT=dyn://a.b.c", false},
+        {"dynamo.trtllm --enable-multimodal", "", false},
+        {"dynamo.trtllm", "DYN_TRTLLM_ENABLE_MULTIMODAL=true", false},
+        {"dynamo.trtllm --frontend-decoding", "", false},
+        {"dynamo.trtllm", "DYN_TRTLLM_FRONTEND_DECODING=true", false},
+    };
+
+    (void)state;
+    expect_verdicts(cases, COUNT(cases));
+}
+
+static void test_a_switch_that_is_off_is_not_refused(void **state)
+{
+    static const struct rule_case cases[] = {
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=false", true},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=False", true},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=0", true},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER= NO ", true},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=off", true},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=", true},
+        {"dynamo.vllm", "DYN_VLLM_EMBEDDING_WORKER=On", false},
+        {"dynamo.vllm --embedding-worker", "DYN_VLLM_EMBEDDING_WORKER=false", false},
+        {"dynamo.vllm --no-embedding-worker", "DYN_VLLM_EMBEDDING_WORKER=true", true},
+        {"dynamo.vllm --no-classify-worker", "DYN_VLLM_EMBEDDING_WORKER=true", false},
+        {"dynamo.vllm --embedding-worker --no-embedding-worker", "", true},
+        {"dynamo.vllm --no-embedding-worker --embedding-worker", "", false},
+        {"dynamo.sglang", "DYN_SGL_DISAGG_CONFIG=no such.yaml", false},
+    };
+
+    (void)state;
+    expect_verdicts(cases, COUNT(cases));
 }
 
 static int check_gated_worker(const char *own)
@@ -108,6 +209,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_worker_has_the_variables_of_its_engine),
         cmocka_unit_test(test_a_worker_with_a_connector_is_refused),
+        cmocka_unit_test(test_sglang_with_an_external_cache_is_refused),
+        cmocka_unit_test(test_a_worker_that_ignores_the_restored_engine_is_refused),
+        cmocka_unit_test(test_what_dynamo_rejects_in_snapshot_mode_is_refused),
+        cmocka_unit_test(test_a_switch_that_is_off_is_not_refused),
         cmocka_unit_test(test_a_worker_needs_a_job_unless_a_profile_wakes_it),
     };
 
