@@ -6,6 +6,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
+#include "base/basic/json-member.h"
 #include "base/basic/text.h"
 #include "base/protocol/vocabulary.h"
 #include "base/yaml/yaml-tree.h"
@@ -78,10 +79,39 @@ int pod_engine_profile(const json_t *pod, const json_t *container, json_t **ret_
     return r < 0 ? r : profile_find(&engine.choice, commands, ret_profile, error);
 }
 
+static bool command_mentions(const json_t *command, const char *name)
+{
+    for (size_t i = 0; i < json_array_size(command); i++)
+        if (strstr(json_string_value(json_array_get(command, i)), name))
+            return true;
+    return false;
+}
+
+/* Dynamo ends at some settings before the agent can look at its process, so `env` counts here, too.
+ * A value is left empty if the kubelet or the command may replace it. A script file may replace
+ * any, or override it with a flag. */
+static json_t *list_worker_variables(const json_t *container, const json_t *profile,
+                                     json_t *command)
+{
+    const json_t *entries = json_object_get(container, "env");
+    json_auto_t *arguments =
+        profile_arguments(profile, &(struct hook_target){.arguments = command});
+    json_t *variables = json_array();
+
+    for (size_t i = 0; arguments && i < json_array_size(entries); i++) {
+        const char *name = json_member_text(json_array_get(entries, i), "name");
+        const char *value = json_member_text(json_array_get(entries, i), "value");
+        const bool is_known = !strchr(value, '$') && !command_mentions(command, name);
+
+        (void)json_array_append_new(variables, json_sprintf("%s=%s", name, is_known ? value : ""));
+    }
+    return variables;
+}
+
 int pod_engine_check_worker(const json_t *pod, const json_t *container, const json_t *profile,
                             struct error *error)
 {
-    json_auto_t *command = template_command(container);
+    json_auto_t *command = template_command(container), *variables = NULL;
 
     if (!profile_needs_job(profile) || kube_annotation(pod, ANNOTATION_GROUP_SIZE))
         return 0;
@@ -92,5 +122,7 @@ int pod_engine_check_worker(const json_t *pod, const json_t *container, const js
         if (!argument || strchr(argument, '$'))
             return 0;
     }
-    return profile_check_arguments(profile, &(struct hook_target){.arguments = command}, error);
+    variables = list_worker_variables(container, profile, command);
+    return profile_check_arguments(
+        profile, &(struct hook_target){.arguments = command, .environment = variables}, error);
 }

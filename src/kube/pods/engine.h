@@ -29,7 +29,7 @@ void pod_engine_done(struct pod_engine *engine);
 int pod_engine_profile(const json_t *pod, const json_t *container, json_t **ret_profile,
                        struct error *error);
 
-/* Refuses a worker whose command already shows that the agent would refuse it, before a Job has
- * loaded its model. `profile`: that of the container, or NULL. "engine-unsupported" */
+/* Refuses a worker whose command or `env` already shows that the agent would refuse it, before a
+ * Job has loaded its model. `profile`: that of the container, or NULL. "engine-unsupported" */
 int pod_engine_check_worker(const json_t *pod, const json_t *container, const json_t *profile,
                             struct error *error);

@@ -183,6 +183,32 @@ static void test_no_job_for_a_worker_with_a_connector(void **state)
     }
 }
 
+static void test_no_job_for_a_worker_that_a_variable_would_end(void **state)
+{
+    static const struct {
+        const char *script, *value;
+        bool refused;
+    } cases[] = {{"python3 -m dynamo.vllm", "true", true},
+                 {"python3 -m dynamo.vllm", "false", false},
+                 {"python3 -m dynamo.vllm", "$(OTHER)", false},
+                 {"python3 -m dynamo.vllm", NULL, false},
+                 {"DYN_VLLM_HEADLESS=0 python3 -m dynamo.vllm", "true", false},
+                 {"./start.sh", "true", false}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        json_auto_t *pod = pod_with_script(cases[i].script, ANNOTATION_ENGINE, "dynamo.vllm");
+        CLEANUP(error_done) struct error error = ERROR_INIT;
+
+        json_array_append_new(
+            json_object_get(container_of(pod, 0), "env"),
+            json_pack("{ss ss*}", "name", "DYN_VLLM_HEADLESS", "value", cases[i].value));
+        assert_int_equal(pod_shape_source(pod, &shape, POD_READY_BY_FILE, NULL, &error) < 0,
+                         cases[i].refused);
+        assert_int_equal(error_is(&error, "engine-unsupported"), cases[i].refused);
+    }
+}
+
 static void test_own_seccomp_profile(void **state)
 {
     json_t *pod = parse("{\"spec\": {\"securityContext\": {\"seccompProfile\": {\"type\": "
@@ -531,6 +557,7 @@ int main(void)
         cmocka_unit_test(test_target),
         cmocka_unit_test(test_job_of_a_dynamo_worker),
         cmocka_unit_test(test_no_job_for_a_worker_with_a_connector),
+        cmocka_unit_test(test_no_job_for_a_worker_that_a_variable_would_end),
         cmocka_unit_test(test_own_seccomp_profile),
         cmocka_unit_test(test_several_targets),
         cmocka_unit_test(test_manifest_of_earlier_pod),
