@@ -148,6 +148,30 @@ def test_the_next_start_finds_how_a_detached_copy_has_ended(machine):
                 machine.must("stop", "web")
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("first", ["server", "client"])
+def test_our_requests_leave_the_port_free(machine, first):
+    """Whoever closes first. Without SO_REUSEADDR, a connection in TIME-WAIT would keep the next start out."""
+    port = PORT + 2 + (first == "client")
+    code = f"""
+import socket
+listener = socket.socket()
+listener.bind(("127.0.0.1", {port}))
+listener.listen()
+while True:
+    with listener.accept()[0] as client:
+        client.recv(4096)
+        client.sendall(b"HTTP/1.1 200 OK\\r\\nContent-Length: 0\\r\\n\\r\\n")
+        while {first == "client"} and client.recv(4096):
+            pass
+"""
+    _, *options = server(machine, None, port=port)
+    for edit, way in [("", ", and saved "), ("", "restored auto-"), ("# edited", ", and saved ")]:
+        start = Start(machine, ["/usr/bin/python3", "-ISc", code + edit], *options)
+        contains(start.line(), way)
+        start.stop()
+
+
 def test_saves_pause_after_three_snapshots_that_were_never_restored(machine):
     command = ["sh", "-c", 'read line <settings; exec "$@"', "sh", *vllm()]
     for number in range(3):

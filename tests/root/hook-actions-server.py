@@ -8,6 +8,7 @@
   root      becomes its root directory
   forbid    a system call that a seccomp filter refuses
 """
+import contextlib
 import ctypes
 import encodings.idna  # noqa: F401  (not available after chroot)
 import errno
@@ -67,7 +68,8 @@ def answer(connection):
                        f"Content-Length: {len(text)}\r\n\r\n{text}".encode())
     if step == "linger":
         connection.shutdown(socket.SHUT_WR)
-        connection.recv(1)
+        with contextlib.suppress(ConnectionResetError):
+            connection.recv(1)
         time.sleep(0.2)
 
 

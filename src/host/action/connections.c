@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/basic/cleanup.h"
+#include "base/basic/client-socket.h"
 #include "base/basic/clock.h"
 #include "base/proc/sockets.h"
 #include "host/action/attempt.h"
@@ -41,16 +42,6 @@ static bool find_other_end(const struct socket_table *table, int fd, uint64_t *r
             peer->state != SOCKET_SYN_RECEIVED);
 }
 
-/* Closing a socket with unread data would reset the connection. */
-static void close_orderly(int *fd)
-{
-    char unread[4096];
-
-    for (int i = 0; i < 256 && recv(*fd, unread, sizeof unread, MSG_DONTWAIT) > 0; i++) {
-    }
-    close_fd(fd);
-}
-
 static void close_accepted_connections(struct hook_connections *connections)
 {
     CLEANUP(socket_table_done) struct socket_table table = SOCKET_TABLE_INIT;
@@ -62,7 +53,7 @@ static void close_accepted_connections(struct hook_connections *connections)
         if (table.count == 0)
             (void)socket_table_read(connections->root, &table, NULL);
         if (find_other_end(&table, connections->fds[i], &connections->inodes[i]))
-            close_orderly(&connections->fds[i]);
+            client_socket_close(&connections->fds[i]);
         else
             (void)shutdown(connections->fds[i], SHUT_WR);
     }
@@ -115,5 +106,5 @@ void hook_connections_finish(struct hook_connections *connections, uint64_t unti
         pause = pause < LONGEST_PAUSE_USEC ? 2 * pause : pause;
     }
     while (connections->count > 0)
-        close_fd(&connections->fds[--connections->count]);
+        client_socket_close(&connections->fds[--connections->count]);
 }

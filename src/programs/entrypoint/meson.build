@@ -3,8 +3,8 @@ entrypoint_sources = files('adopted.c', 'cold-start.c', 'control.c', 'debug.c', 
   'gate.c', 'http-probe.c', 'own-probe.c',
   'gpu-library.c', 'launch-job.c', 'self-restore.c', 'json-scan.c', 'settings.c',
   'shell-line.c', 'stale.c', 'without-io-uring.c', '../../base/proc/io-uring.c', '../../base/proc/privileges.c',
-  '../../base/basic/child.c', '../../base/basic/clock.c', '../../base/basic/file.c',
-  '../../base/basic/log.c', '../../base/basic/text.c')
+  '../../base/basic/child.c', '../../base/basic/client-socket.c', '../../base/basic/clock.c',
+  '../../base/basic/file.c', '../../base/basic/log.c', '../../base/basic/text.c')
 restore_entrypoint = executable('restore-entrypoint', 'main.c', entrypoint_sources,
   include_directories: source_dir, link_args: ['-static'],
   override_options: ['b_sanitize=none', 'b_coverage=false', 'b_pie=false', 'b_lundef=true'],

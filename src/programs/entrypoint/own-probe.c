@@ -13,6 +13,7 @@
 
 #include "base/basic/child.h"
 #include "base/basic/cleanup.h"
+#include "base/basic/client-socket.h"
 #include "base/basic/clock.h"
 #include "base/basic/text.h"
 #include "programs/entrypoint/http-probe.h"
@@ -193,7 +194,7 @@ static char *run_network_probe(const struct own_probe *probe, uint64_t until_use
 
     for (int redirects = 0; redirects < REDIRECTS_MAXIMUM; redirects++) {
         CLEANUP(free_ptr) char *authority = NULL, *next = NULL;
-        CLEANUP(close_fd) int fd = await_listener(probe, until_usec, &authority);
+        CLEANUP(client_socket_close) int fd = await_listener(probe, until_usec, &authority);
         int status, shown;
 
         if (fd < 0)

@@ -8,3 +8,5 @@ test('json-build', executable('test-json-build', 'test-json-build.c',
 test('secret', executable('test-secret', 'test-secret.c', dependencies: [basic, cmocka]),
   suite: 'unit')
 test('file', executable('test-file', 'test-file.c', dependencies: [basic, cmocka]), suite: 'unit')
+test('client-socket', executable('test-client-socket', 'test-client-socket.c',
+  dependencies: [basic, cmocka]), suite: 'unit')

@@ -166,6 +166,32 @@ static void test_port(void **state)
     expect_verdict(LIST("tcp", "localhost", port), NULL);
 }
 
+static void test_port_is_free_afterwards(void **state)
+{
+    struct server server = {.answers = LIST(HEALTHY)};
+    CLEANUP(free_ptr) char *port = bind_free_port(&server.listener);
+    CLEANUP(close_fd) int next = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct sockaddr address;
+    socklen_t length = sizeof address;
+    pid_t pid;
+
+    (void)state;
+    assert_int_equal(getsockname(server.listener, &address, &length), 0);
+    assert_int_equal(listen(server.listener, 1), 0);
+    assert_int_equal(pipe(server.requests), 0);
+    pid = child_start(CHILD_DIES_WITH_PARENT, serve_answers, &server);
+    close_fd(&server.listener);
+    expect_verdict(LIST("http", "127.0.0.1", port, "/"), NULL);
+    assert_int_equal(child_wait(pid, CHILD_WAIT_FOREVER, NULL), 0);
+    close_fd(&server.requests[0]);
+    close_fd(&server.requests[1]);
+    /* A TIME-WAIT would last for a minute. */
+    for (const uint64_t begun = clock_now_usec(); bind(next, &address, length) < 0;) {
+        assert_true(clock_seconds_since(begun) < 30);
+        clock_sleep_msec(10);
+    }
+}
+
 static int listen_later(void *listener)
 {
     clock_sleep_msec(100);
@@ -205,6 +231,7 @@ int main(void)
         cmocka_unit_test(test_request),
         cmocka_unit_test(test_redirects),
         cmocka_unit_test(test_port),
+        cmocka_unit_test(test_port_is_free_afterwards),
         cmocka_unit_test(test_late_listener),
         cmocka_unit_test(test_commands),
     };
