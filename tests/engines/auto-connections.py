@@ -2,7 +2,6 @@
 """`snapshotctl run --auto` and copies that would be worse than a cold start (docs/reference/flag.md)."""
 import contextlib
 import json
-import shutil
 import socket
 
 import pytest
@@ -172,7 +171,7 @@ while True:
         start.stop()
 
 
-def test_saves_pause_after_three_snapshots_that_were_never_restored(machine):
+def test_after_three_edits_a_start_is_saved_once_its_files_repeat(machine):
     command = ["sh", "-c", 'read line <settings; exec "$@"', "sh", *vllm()]
     for number in range(3):
         (machine.folder / "settings").write_text("#" * number + "\n")
@@ -180,5 +179,4 @@ def test_saves_pause_after_three_snapshots_that_were_never_restored(machine):
     (machine.folder / "settings").write_text("the last edit\n")
     contains(expect_unsaved(machine, command, "--engine", "vllm", why="settings has changed"),
              "The last 3 snapshots were never restored", f"unless you remove {machine.folder}/store/.auto ")
-    shutil.rmtree(machine.folder / "store/.auto")
     expect_saved(machine, command, "--engine", "vllm", why="[file-changed]")

@@ -82,6 +82,8 @@ static struct history history_of_json(const json_t *json)
         .faults = (unsigned)history_number(json, "faults", AUTO_FAULTS),
         .failures = (unsigned)history_number(json, "failures", INT32_MAX),
         .unused = (unsigned)history_number(json, "unused", INT16_MAX),
+        .files = history_number(json, "files", INT64_MAX),
+        .tried_files = history_number(json, "tried_files", INT64_MAX),
         .retry = history_number(json, "retry", UINT32_MAX),
         .ends = (unsigned)history_number(json, "ends", INT16_MAX),
         .finishes = json_is_true(json_object_get(json, "finishes")),
@@ -112,7 +114,7 @@ void history_write(const char *state, const struct auto_identity *identity,
     CLEANUP(close_fd) int directory = open_histories(state);
     CLEANUP(free_ptr) char *name = text_format("%s.json", identity->id);
     json_auto_t *json = json_build(
-        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si si si so* sO}", "version",
+        "{sI sI sb sb si si sI si ss ss ss ss si sb si sb si si sI sI si so* sO}", "version",
         (json_int_t)history->version, "saved", (json_int_t)history->saved, "restored",
         (int)history->restored, "outdated", (int)history->outdated, "faults", (int)history->faults,
         "failures", (int)history->failures, "retry", (json_int_t)history->retry, "cold_seconds",
@@ -120,7 +122,8 @@ void history_write(const char *state, const struct auto_identity *identity,
         history->reason.message, "cold_code", history->why_cold.code, "cold_message",
         history->why_cold.message, "ends", (int)history->ends, "finishes", (int)history->finishes,
         "work_seconds", (int)history->work_seconds, "copy_finished", (int)history->copy_finished,
-        "copy_seconds", (int)history->copy_seconds, "unused", (int)history->unused, "processors",
+        "copy_seconds", (int)history->copy_seconds, "unused", (int)history->unused, "files",
+        (json_int_t)history->files, "tried_files", (json_int_t)history->tried_files, "processors",
         (int)identity->processors, "detached", run_to_json(&history->detached), "parts",
         identity->parts);
     CLEANUP(free_ptr) char *text = json_dumps(json, JSON_INDENT(2));
@@ -331,6 +334,22 @@ bool history_note_failed_restore(struct history *history, uint64_t version,
     return history->faults == AUTO_FAULTS;
 }
 
+static bool waits_for_same_files(const struct history *history)
+{
+    return history->unused >= AUTO_UNUSED_VERSIONS && is_edited_workload(history->reason.code);
+}
+
+/* If the same files outdate the version that was saved with them, another save would not help. */
+void history_note_files(struct history *history, int64_t files)
+{
+    if (files != 0 && files == history->files && files != history->tried_files &&
+        waits_for_same_files(history)) {
+        history->tried_files = files;
+        history->retry = 0;
+    }
+    history->files = files;
+}
+
 int history_check_save(const struct history *history, const struct history_siblings *siblings,
                        int64_t now, struct error *error)
 {
@@ -340,10 +359,10 @@ int history_check_save(const struct history *history, const struct history_sibli
     /* A date too far ahead is from a clock that was wrong. */
     const bool waits = now < history->retry && history->retry - now <= longest;
 
-    if (waits && history->unused >= AUTO_UNUSED_VERSIONS &&
-        is_edited_workload(history->reason.code))
+    if (waits && waits_for_same_files(history))
         return error_set(error, "auto-backoff", 0,
-                         "The last %u snapshots were never restored. No save until %s",
+                         "The last %u snapshots were never restored. No save until the files "
+                         "repeat or %s",
                          history->unused, date);
     if (waits)
         return error_set(error, "auto-backoff", 0, "No save until %s", date);

@@ -35,15 +35,17 @@ struct history {
     uint64_t version; /* that was last saved or tried; 0: none */
     int64_t saved;    /* when this machine saved that version; 0: not known, or it was restored */
     bool restored, outdated;
-    unsigned faults;             /* failed restores of that version in a row */
-    unsigned failures;           /* saves in a row that have failed or were of no use */
-    unsigned unused;             /* own versions in a row that were edited before any restore */
-    int64_t retry;               /* no save before this date */
-    unsigned ends;               /* early ones of copies, of any version (auto_count_early_end()) */
-    bool finishes;               /* the last cold start has ended by itself, with the status 0 */
-    unsigned work_seconds;       /* how long it had been ready then; 0: not known */
-    bool copy_finished;          /* the copy that has retired the version had the status 0 */
-    unsigned copy_seconds;       /* how long that one has run */
+    unsigned faults;       /* failed restores of that version in a row */
+    unsigned failures;     /* saves in a row that have failed or were of no use */
+    unsigned unused;       /* own versions in a row that were edited before any restore */
+    int64_t files;         /* that the last outdated start has found (changed-files.h) */
+    int64_t tried_files;   /* the same, of the last start for which they have allowed a save */
+    int64_t retry;         /* no save before this date */
+    unsigned ends;         /* early ones of copies, of any version (auto_count_early_end()) */
+    bool finishes;         /* the last cold start has ended by itself, with the status 0 */
+    unsigned work_seconds; /* how long it had been ready then; 0: not known */
+    bool copy_finished;    /* the copy that has retired the version had the status 0 */
+    unsigned copy_seconds; /* how long that one has run */
     struct history_run detached; /* whose end the next start looks for */
     unsigned cold_seconds;
     unsigned processors;          /* of the identity that has written it; 0: not known */
@@ -83,6 +85,10 @@ bool history_has_retired(const struct history *history, uint64_t version);
 /* `version`: 0 if none was found. Returns whether a new version would help. */
 bool history_note_failed_restore(struct history *history, uint64_t version,
                                  const struct error *failure, int64_t now);
+
+/* After history_note_failed_restore(). Ends the pause after unused versions if the start
+ * before has found the same `files` (changed-files.h; 0: not known). */
+void history_note_files(struct history *history, int64_t files);
 
 /* Checks that a save is worth a try. "auto-backoff", whose cause is `reason`;
  * "auto-templates-differ" */

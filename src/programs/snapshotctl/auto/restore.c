@@ -14,6 +14,7 @@
 #include "host/state/resources.h"
 #include "kube/auto/origin.h"
 #include "operations/restore/restore.h"
+#include "programs/snapshotctl/auto/changed-files.h"
 #include "programs/snapshotctl/auto/retention.h"
 #include "programs/snapshotctl/auto/variables.h"
 #include "programs/snapshotctl/auto/work.h"
@@ -178,6 +179,9 @@ void auto_restore(struct attempt_child *child)
         r = check_writers_of_store(store, &failure);
     if (r == 0)
         r = restore_newest(child, store, &failure);
+    if (is_edited_workload(failure.code))
+        attempt_send_values(
+            child, json_build("{sI}", "files", (json_int_t)changed_files_digest(failure.message)));
     attempt_send_end(child, &failure);
     if (r < 0)
         return;

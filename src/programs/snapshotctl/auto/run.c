@@ -89,9 +89,9 @@ static void print_line(struct auto_start *start, char *line)
     free(line);
 }
 
-/* After a failed restore. `version`: 0 if there was none. */
-static bool is_worth_saving(struct auto_start *start, uint64_t version)
+static bool is_worth_saving(struct auto_start *start, const struct attempt *failed_restore)
 {
+    const uint64_t version = attempt_number(failed_restore, "version"); /* 0: there was none */
     struct auto_outcome *outcome = &start->outcome;
     struct history_siblings siblings = history_read_siblings(start->state, &start->identity);
     const int64_t now = time(NULL);
@@ -103,6 +103,7 @@ static bool is_worth_saving(struct auto_start *start, uint64_t version)
     bool saves = !is_taken &&
                  history_note_failed_restore(&start->history, version, &outcome->not_restored, now);
 
+    history_note_files(&start->history, (int64_t)attempt_number(failed_restore, "files"));
     if (error_is(&outcome->not_restored, "auto-backoff") &&
         history_has_retired(&start->history, version))
         (void)error_set(&outcome->not_restored, "auto-copies-ended", 0, "%s",
@@ -168,8 +169,7 @@ static bool try_restore(struct auto_start *start, bool *ret_saves)
             foreground_await_orphans(&start->foreground);
         error_move(&outcome->not_restored, &attempt.failure);
         (void)json_array_clear(outcome->notes);
-        *ret_saves = !start->foreground.ending &&
-                     is_worth_saving(start, attempt_number(&attempt, "version"));
+        *ret_saves = !start->foreground.ending && is_worth_saving(start, &attempt);
         return false;
     }
     port_gate_open(&start->gate);

@@ -24,8 +24,8 @@ struct auto_work {
 
 /* Restores the newest version. Values: "version" as soon as that is known; after a success the
  * "name" and the "supervisor" of the workload, and maybe "age" and "services" (kube/auto/origin.h).
- If
- * there is no version, "former" says that the former id has one for this number of processors. */
+ * If there is no version, "former" says that the former id has one for this number of processors.
+ * If an edit has outdated the version, "files" is from changed_files_digest(). */
 void auto_restore(struct attempt_child *child);
 
 /* Saves a workload when it is ready, and lets it continue. Values after a success: "version",

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "unit.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "base/basic/file.h"
+#include "base/basic/text.h"
+#include "programs/snapshotctl/auto/changed-files.h"
 #include "programs/snapshotctl/auto/history.h"
 
 enum { NOW = 1800000000, DAY = 24 * 3600 };
@@ -89,6 +95,85 @@ static void edits_cause_only_short_pauses(void **state)
         assert_true(history_note_failed_restore(&history, version, &failure, NOW));
         assert_true(may_save(&history, NOW));
     }
+}
+
+/* Returns whether a start that finds its snapshot outdated by these files is saved. */
+static bool start_with_files(struct history *history, int64_t files)
+{
+    const struct error failure = failure_of("file-changed");
+
+    assert_true(history_note_failed_restore(history, history->version, &failure, NOW));
+    history_note_files(history, files);
+    if (!may_save(history, NOW))
+        return false;
+    history_note_save(history, history->version + 1, 20, NOW);
+    return true;
+}
+
+static void after_three_edits_files_have_to_repeat(void **state)
+{
+    static const struct {
+        int64_t files;
+        bool is_saved;
+    } starts[] = {{1, true},
+                  {2, true},
+                  {3, false},
+                  {4, false},
+                  {5, false},
+                  {5, true},
+                  /* The next edit needs a repetition, too. */
+                  {6, false},
+                  {6, true},
+                  /* The files that were saved outdate their own snapshot. */
+                  {6, false},
+                  {6, false},
+                  /* They are not known. */
+                  {0, false},
+                  {0, false}};
+    struct history history = {0};
+
+    (void)state;
+    history_note_save(&history, 1, 20, NOW);
+    for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+        assert_int_equal(start_with_files(&history, starts[i].files), starts[i].is_saved);
+}
+
+static void files_that_repeat_end_no_pause_after_a_failure(void **state)
+{
+    const struct error failure = failure_of("source-asleep");
+    struct history history = {.version = 3, .outdated = true, .unused = AUTO_UNUSED_VERSIONS};
+
+    (void)state;
+    history_note_failed_save(&history, &failure, NOW);
+    assert_false(start_with_files(&history, 1));
+    assert_false(start_with_files(&history, 1));
+}
+
+static void files_repeat_by_their_contents(void **state)
+{
+    char folder[] = "/tmp/stasis-history-XXXXXX";
+    CLEANUP(free_ptr) char *path = text_format("%s/my app.py", mkdtemp(folder));
+    CLEANUP(free_ptr)
+    char *message = text_format("2 files differ: /nonexistent is gone; %s has changed", path);
+    const int64_t missing = changed_files_digest(message);
+    int64_t first;
+
+    (void)state;
+    assert_int_equal(file_write_atomic(AT_FDCWD, path, "one", 3), 0);
+    first = changed_files_digest(message);
+    assert_true(first > 0 && first != missing);
+    assert_int_equal(file_write_atomic(AT_FDCWD, path, "two", 3), 0);
+    assert_int_not_equal(changed_files_digest(message), first);
+    assert_int_equal(file_write_atomic(AT_FDCWD, path, "one", 3), 0);
+    assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[2]){0}, 0), 0);
+    assert_int_equal(changed_files_digest(message), first);
+    /* One that is too large to be read has only its time. */
+    assert_int_equal(truncate(path, 1 << 30), 0);
+    first = changed_files_digest(message);
+    assert_int_equal(changed_files_digest(message), first);
+    assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[2]){0}, 0), 0);
+    assert_int_not_equal(changed_files_digest(message), first);
+    assert_int_equal(directory_remove_all(AT_FDCWD, folder), 0);
 }
 
 /* Returns whether that has retired the version. */
@@ -225,6 +310,9 @@ int main(void)
         cmocka_unit_test(a_lost_source_waits_at_once),
         cmocka_unit_test(versions_that_are_never_restored_wait_from_their_save),
         cmocka_unit_test(edits_cause_only_short_pauses),
+        cmocka_unit_test(after_three_edits_files_have_to_repeat),
+        cmocka_unit_test(files_that_repeat_end_no_pause_after_a_failure),
+        cmocka_unit_test(files_repeat_by_their_contents),
         cmocka_unit_test(early_ends_outlive_their_version),
         cmocka_unit_test(a_program_may_finish_as_it_does_after_a_cold_start),
         cmocka_unit_test(copies_that_end_at_once_count_with_any_status),
