@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What an agent does for a pod with the one label while its store is away: it waits, or uses the cache."""
+import collections
 import contextlib
 import os
 import re
@@ -110,6 +111,16 @@ def test_a_store_that_stays_away_gets_all_of_its_time(node, outage):
     done = node.attempt(seconds=5)
     expect(code_of(done).startswith("store-"), done.stderr)
     expect(int(re.search(r"Gave up after \d+ attempts in (\d+) s", done.stderr)[1]) >= 4, done.stderr)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["tag", "object"])
+def test_the_stalls_of_a_read_add_up(node, kind):
+    """Each attempt brings half of what is left, which must not earn it new time. A slow machine makes fewer."""
+    node.link.inject("stall", method="GET", kind=kind)
+    equal(code_of(node.attempt(seconds=10)), "store-timeout")
+    attempts = collections.Counter(request.target for request in node.link.seen("GET", kind))
+    expect(max(attempts.values()) <= 10, f"the attempts of 10 s, seen {attempts}")
 
 
 def test_what_waiting_does_not_cure_fails_also_with_a_cache(node):

@@ -44,6 +44,7 @@ struct job {
     unsigned streak;    /* failures since the last progress */
     unsigned excused;   /* seconds of pauses that the server has asked for */
     uint64_t begun_usec, not_before_usec, progress_usec;
+    uint64_t lost_usec; /* before `progress_usec`: with answers that stalled and were replaced */
     uint64_t progress_mark, counted_mark; /* bytes: at `progress_usec`, and in the totals */
 };
 

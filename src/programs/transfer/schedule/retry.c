@@ -21,6 +21,7 @@ enum {
     BUSY_FACTOR = 3,       /* of the time for a job, if the store is busy with others */
     EXCUSED_SECONDS = 300, /* for all pauses of a job that the server asks for */
     SILENT_PAUSE_SECONDS = 5,
+    STALLED_USEC = 500000,
 };
 
 static uint64_t least_of(uint64_t a, uint64_t b)
@@ -73,6 +74,17 @@ static void count_bytes(struct scheduler *scheduler, struct job *job, uint64_t m
         counters->sent += added;
 }
 
+/* Whether an attempt that ran at the job's last progress has brought the next one. */
+static bool answer_has_continued(const struct job *job)
+{
+    for (const struct run *run = job->runs; run; run = run->next) {
+        if (run->begun_usec < job->progress_usec + SCHEDULER_TICK_MSEC * UINT64_C(1000) &&
+            run_mark(run) >= job->progress_mark + WATCH_ALIVE_BYTES)
+            return true;
+    }
+    return false;
+}
+
 void retry_note_progress(struct scheduler *scheduler, struct job *job, uint64_t now_usec)
 {
     uint64_t mark = job->delivered;
@@ -97,6 +109,8 @@ void retry_note_progress(struct scheduler *scheduler, struct job *job, uint64_t 
     count_bytes(scheduler, job, mark);
     if (mark < job->progress_mark + WATCH_ALIVE_BYTES)
         return;
+    if (!answer_has_continued(job))
+        job->lost_usec += usec_since(job->progress_usec, now_usec);
     job->progress_mark = mark;
     job->progress_usec = now_usec;
     job->streak = 0;
@@ -245,6 +259,22 @@ void retry_judge(struct run *run, int result, struct error *error)
     }
 }
 
+/* Each new attempt may bring some bytes and then stall like the last. A caller with `outage_usec`
+ * can do without the store, so the stalls of a read add up for it. It is not given up while any
+ * bytes arrive, because a full link also keeps single answers waiting. */
+static bool stalls_have_used_up_time(const struct scheduler *scheduler, const struct job *job,
+                                     uint64_t now_usec)
+{
+    if (scheduler->network->settings.outage_usec == 0 || !job_has_answer(job) ||
+        job->lost_usec + usec_since(job->progress_usec, now_usec) < full_time(scheduler))
+        return false;
+    for (const struct run *run = job->runs; run; run = run->next) {
+        if (watch_silent_usec(&run->attempt.wire->watch, now_usec) < STALLED_USEC)
+            return false;
+    }
+    return usec_since(scheduler->progress_usec, now_usec) >= STALLED_USEC;
+}
+
 /* Also ends jobs whose attempts hang outside of a request: in DNS, or in a credential helper. If
  * the time has gone into retries, their reason is reported, whether or not the last has ended. */
 void retry_check_deadline(struct scheduler *scheduler, struct job *job, uint64_t now_usec)
@@ -267,7 +297,9 @@ void retry_check_deadline(struct scheduler *scheduler, struct job *job, uint64_t
     /* Buffers take an upload at once, and then it waits until a slow server has time for it. */
     else if (job->command->verb == TRANSFER_OBJECT_PUT && others_succeed(scheduler, job, now_usec))
         limit *= BUSY_FACTOR;
-    if (waited < limit || alive)
+    if (stalls_have_used_up_time(scheduler, job, now_usec))
+        waited += job->lost_usec;
+    else if (waited < limit || alive)
         return;
     if (!job->error.code && connecting)
         job->result = error_set(&job->error, "store-unreachable", EHOSTUNREACH,
