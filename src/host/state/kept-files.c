@@ -105,6 +105,11 @@ static int restore_entry(struct restore_job *provide, int directory,
     named.path = path_name(entry->path);
     if (r == 0)
         r = write_entry(&target, &named, &provide->reader, &problem);
+    /* By its time, the next restore tells an empty folder from the lock of another program. */
+    if (r == 0 && entry->kind == ENTRY_DIRECTORY)
+        (void)utimensat(directory, named.path,
+                        (struct timespec[]){{.tv_nsec = UTIME_OMIT}, entry->mtime},
+                        AT_SYMLINK_NOFOLLOW);
     if (r == 0)
         return add_made_file(provide, &target.made, entry->path, error);
     if (is_ignored_error(r))
