@@ -224,18 +224,15 @@ def test_the_line_names_a_model_that_has_appeared_in_the_shared_memory(machine, 
 
 
 @pytest.mark.long
-def test_headers_of_the_system_do_not_count(machine):
-    headers = machine.folder / "include/linux/errno.h", machine.folder / "own.h"
-    for header in headers:
-        write(header, "first")
-    # A file that an argument names would count.
-    command = server(machine, "read('/usr/' + 'include/linux/errno.h'); read('own' + '.h')", "''")
+def test_headers_of_the_system_count_like_any_file(machine):
+    header = machine.folder / "include/linux/errno.h"
+    write(header, "first")
+    command = server(machine, "read('/usr/' + 'include/linux/errno.h')", "''")
     with mounted("--bind", machine.folder / "include", "/usr/include"):
         expect_saved(machine, *command)
-        write(headers[0], "second")
         expect_restored(machine, *command)
-        write(headers[1], "second")
-        expect_saved(machine, *command, why="own.h has changed")
+        write(header, "second")
+        expect_saved(machine, *command, why="errno.h has changed")
 
 
 def writer_of_temporary_file(machine, folder):

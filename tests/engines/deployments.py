@@ -268,6 +268,8 @@ def copy_again(root, name):
 def first_changes(deployment, chance, values):
     changes = [(install, name) for name in deployment.programs]
     changes += [(create_folder, name) for name in deployment.empty_folders]
+    if deployment.rotated_log:  # it may list this folder, where a log of its first start would be new
+        changes.append((append_to_log, LOG))
     changes += [(write, name, next(values)) for name in [*deployment.files, *deployment.cached]
                 if chance.random() < (0.25 if deployment.has_libraries else 0.5)]
     changes += [(write, origin_of(name), next(values)) for name in deployment.downloads]
@@ -317,14 +319,15 @@ def harmless_changes_of_kind(deployment, root, value):
 
 
 def random_harmless_change(deployment, root, chance, value):
-    """The server's own log grows or is emptied, there is a new one beside a file that it reads, or such a file is
+    """The server's own log grows or is emptied, there is a new one beside its script, or a file that it reads is
     copied again. A download goes, or the loader learns of a library that it will not load."""
     if (changes := harmless_changes_of_kind(deployment, root, value)) and chance.random() < 0.7:
         return chance.choice(changes)
-    changes = [(append_to_log, LOG), (truncate_log, LOG), (append_to_log, f"job-{value}.log")]
+    changes = [(append_to_log, LOG), (truncate_log, LOG)]
+    if not deployment.rotated_log:
+        changes.append((append_to_log, f"job-{value}.log"))
     if present := existing(root, [*deployment.files, *deployment.needed, *deployment.downloads, *deployment.cached]):
         name = chance.choice(present)
-        changes.append((append_to_log, os.path.join(os.path.dirname(name), f"job-{value}.log")))
         if not name.endswith(".db"):  # SQLite does not write to a copy of the file that it has open
             changes.append((copy_again, name))
     return chance.choice(changes)

@@ -129,7 +129,8 @@ class History:
 
     def compare_starts(self, paths, is_unchanged, may_save=True):
         """Returns whether a snapshot fits the files now. None does after a skipped save, or if the server has changed
-        its database, as SQLite does when it closes a write-ahead log."""
+        its database, as SQLite does when it closes a write-ahead log. A log that it has created in a listed folder
+        may be a journal."""
         self.prevent_pause()
         store = self.store.parents[1] / ("writable" if may_save else "read-only") / self.store.name / "snapshots"
         _, created, expected, has_written = self.serve(self.plain, [], paths)
@@ -148,7 +149,8 @@ class History:
             may_skip = created.difference(self.deployment.downloads) and re.search(r"Not saved.*\[file-changed]", line)
             check(is_saved or may_skip or not may_save, "expected a save")
         self.unused_saves = 0 if is_restored else self.unused_saves + is_saved
-        return (is_restored or is_saved) and not has_written and not has_flagged_written
+        return (is_restored or is_saved) and not (has_written or has_flagged_written
+                                                  or self.deployment.rotated_log in created)
 
     def change(self):
         if self.chance.random() < 0.08:

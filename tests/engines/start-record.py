@@ -11,7 +11,7 @@ import sys
 import tempfile
 
 import pytest
-from auto_start import Start, expect_restored, expect_saved, expect_unsaved, vllm
+from auto_start import Start, expect_restored, expect_saved, expect_unsaved, serve_once, vllm
 from python_server import server, write
 
 from harness import check, contains, equal, run, wait_until
@@ -81,6 +81,14 @@ CHANGES = {
     "a small library is deleted": ("echo a > a.so", "code = os.path.exists('a.so') and map_file('a.so', 5)", "rm a.so",
                                    "/a.so is missing"),
     "a token": ("echo eyJa > token", "read('token')", "echo eyJb > token", "/token has changed"),
+    "a file that is touched first": ("echo a > env", "os.system('touch env'); read('env')", "echo b > env",
+                                     "/env has changed"),
+    "a log is listed": ("mkdir d", "os.listdir('d')", "touch d/new.log", "/d/new.log is new"),
+    "a journal among logs": ("mkdir logs; touch logs/a", "open('logs/a', 'a+').close()", "echo a >> logs/a",
+                             "/logs/a "),
+    "a folder is closed": ("mkdir d", "os.access('d', os.W_OK)", "chmod 555 d", "/d has another owner or other"),
+    "a folder is another's lock": ("true", "os.makedirs('d', exist_ok=True)", "rmdir d; mkdir d",
+                                   "/d has been created by another program"),
     "an interpreter": ("cp /bin/true a; cp /bin/true b; ln -s a tool; echo \"#!$PWD/tool\" > script; chmod +x script",
                        "os.system('./script')", "ln -sfn b tool", "/tool leads to b now"),
     "a name that is not UTF-8": ("mkdir d", "os.listdir('d')", "touch d/$(printf '\\377')", "/d/"),
@@ -136,12 +144,13 @@ def test_harmless_changes_cost_no_cold_start(machine, home):
     shell(home, "mkdir -p data/kernels .cache/hub/models--a--b 1; ln -s 1 current; echo a > settings; echo a > 1/beat;"
                 "echo a > data/kernels/k; echo a > .cache/hub/models--a--b/config.json; echo a > app.log")
     command = server(machine, """
-for folder in '.', '.cache/hub', 'current': os.listdir(folder)
-for pattern in 'settings', '[c]urrent/*', 'data/*/*', '.cache/hub/*/*': list(map(read, pathlib.Path().glob(pattern)))
+import importlib.util; sys.path.append('.'); importlib.util.find_spec('plugin'); read('settings')
+for folder in 'current', 'data/kernels', '.cache/hub/models--a--b': list(map(read, pathlib.Path(folder).iterdir()))
+os.listdir('.cache/hub')
 os.makedirs('new/.cache/x'); os.makedirs('logs', exist_ok=True)
 pathlib.Path('new/.cache/x', 'y').write_text('a'); pathlib.Path('app.pid').write_text('1')
 pathlib.Path('temporary').write_text('a'); os.remove('temporary')
-logs = open('logs/output', 'w'), open('logs/app.log', 'a+'), open('app.log', 'a'); open('requests', 'a').close()
+logs = open('logs/output', 'w'), open('logs/app.log', 'a'), open('app.log', 'a'); open('requests', 'a').close()
 """, "''", mayDiffer=["current/beat", "*.tmp"])
     more = {"cwd": home, "variables": {"TRITON_CACHE_DIR": str(home / "data/kernels")}}
     expect_saved(machine, *command, **more)
@@ -191,10 +200,11 @@ def test_a_deleted_library_in_a_listed_folder(machine, home):
 
 @pytest.mark.long
 def test_an_installed_module_counts_once_it_is_imported(machine, home):
-    shell(home, f"mkdir site-packages; cd site-packages; echo a=1 | tee used.py > unused.py; touch -d yesterday *;"
+    shell(home, f"mkdir site-packages; cd site-packages; echo a=1 | tee used.py > unused.py; mkdir a.dist-info;"
+                f"touch -d yesterday *.py a.dist-info/RECORD;"
                 f"{sys.executable} -m compileall -q .")
-    command = server(machine, "os.stat('site-packages/unused.py'); sys.path.append('site-packages'); import used",
-                     "used.a")
+    command = server(machine, "read('site-packages/a.dist-info/RECORD'); os.stat('site-packages/unused.py');"
+                              "sys.path.append('site-packages'); import used", "used.a")
     expect_saved(machine, *command, cwd=home)
     shell(home, "echo a=22 > site-packages/unused.py")
     equal(expect_restored(machine, *command, cwd=home), 1)
@@ -209,7 +219,9 @@ def test_ten_times_the_files_of_a_cuda_installation(machine, home):
         if number % 100 == 0:
             (home / f"site-packages/{number // 100}").mkdir(parents=True)
         os.mknod(f"{home}/site-packages/{number // 100}/{number}.h")
+    write(home / "site-packages/a.dist-info/RECORD", "")
     command = server(machine, """
+read('site-packages/a.dist-info/RECORD')
 for number in range(420000):
     name = f'site-packages/{number // 100}/{number}.h'
     os.path.exists(name) if number % 4 else os.close(os.open(name, os.O_RDONLY))
@@ -223,7 +235,7 @@ for number in range(420000):
 @pytest.mark.long
 def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
     script = machine.folder / "serve"
-    write(script, f"#!/bin/sh\nls > /dev/null; echo $$ > kernel; exec {shlex.join(vllm())}\n")
+    write(script, f"#!/bin/sh\n{sys.executable} -Sc 'import json'; echo $$ > kernel; exec {shlex.join(vllm())}\n")
     script.chmod(0o755)
     command = [script], "--engine", "vllm"
     expect_saved(machine, *command, cwd=home)
@@ -231,6 +243,169 @@ def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
     expect_restored(machine, *command, cwd=home)
     shell(home, "touch runs/__init__.py")
     expect_saved(machine, *command, why=f"{home}/runs is new", cwd=home)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("step, change, why", [("ls *.gguf", "touch b.gguf", "b.gguf is new"),
+                                               ("touch env; . ./env", "echo A=2 > env", "env has changed"),
+                                               ("cat token", "echo b > token", "token has changed")],
+                         ids=["lists", "touches", "token"])
+def test_the_script_of_an_engine_has_inputs_like_any_other(machine, home, step, change, why):
+    shell(home, "touch a.gguf; echo A=1 > env; echo a > token")
+    script = machine.folder / "serve"
+    write(script, f"#!/bin/sh\n{step}; exec {shlex.join(vllm())}\n")
+    script.chmod(0o755)
+    command = [script], "--engine", "vllm"
+    expect_saved(machine, *command, cwd=home)
+    expect_restored(machine, *command, cwd=home)
+    shell(home, change)
+    expect_saved(machine, *command, why=f"{home}/{why}", cwd=home)
+
+
+@pytest.mark.parametrize("start, order", [
+    ("known = os.listdir('tmp/shop')", "open(f'tmp/shop/{len(known)}', 'w').close()"),
+    ("known = read('tmp/shop/state') if os.path.exists('tmp/shop/state') else ''",
+     "pathlib.Path('tmp/shop/state').write_text(known + 'a')"),
+    ("state = open('tmp/shop/state', 'a+'); state.seek(0); known = state.read(); state.close()",
+     "pathlib.Path('tmp/shop/state').write_text(known + 'a')")], ids=["listed", "missed", "created"])
+@pytest.mark.long(but=["created"])
+def test_state_in_a_temporary_folder_that_the_start_has_created(machine, home, start, order):
+    shell(home, "mkdir tmp")
+    command = server(machine, f"os.makedirs('tmp/shop', exist_ok=True); {start}", f"({order}, len(known))[1]")
+    more = {"cwd": home, "variables": {"TMPDIR": str(home / "tmp")}}
+    equal(expect_saved(machine, *command, **more), 0)
+    shell(home, "rm -r tmp/shop")
+    equal(expect_restored(machine, *command, **more), 0)
+    line, known = serve_once(machine, *command, **more)
+    equal(known, 1, f"the orders that are known after: {line}")
+    equal(os.listdir(home / "tmp"), ["shop"])
+
+
+@pytest.mark.long
+def test_temporary_files_that_only_a_reboot_removes(machine, home):
+    # As vLLM's lock of a download, a folder for uploads, and the metrics of a server that was killed.
+    shell(home, "mkdir tmp; touch -d yesterday tmp/model.lock")
+    command = server(machine, """
+import tempfile
+os.close(os.open('tmp/model.lock', os.O_RDWR | os.O_CREAT)); os.mkdir('tmp/uploads')
+metrics = open(tempfile.mkdtemp() + '/counter', 'a+')
+""", "print(1, file=metrics, flush=True)")
+    more = {"cwd": home, "variables": {"TMPDIR": str(home / "tmp")}}
+    expect_saved(machine, *command, **more)
+    expect_restored(machine, *command, **more)
+    shell(home, "rm -r tmp/*")
+    for _ in "after the reboot", "once more":
+        expect_restored(machine, *command, **more)
+
+
+def write_weights(path):
+    """A sparse file of 201 tensors of 512 KiB, as many as a classifier has."""
+    size = 512 << 10
+    header = json.dumps({str(n): {"data_offsets": [n * size, (n + 1) * size]} for n in range(201)}).encode()
+    path.write_bytes(len(header).to_bytes(8, "little") + header)
+    os.truncate(path, path.stat().st_size + 201 * size)
+
+
+def test_large_files_are_compared_by_their_contents_alone(machine, home):
+    shell(home, "truncate -s 80M index")
+    write_weights(home / "weights")
+    command = server(machine, "[open(name).close() for name in ('index', 'weights')]", "''")
+    expect_saved(machine, *command, cwd=home)
+    shell(home, "cp index new; mv new index; touch weights")
+    expect_restored(machine, *command, cwd=home)
+
+    # No sample of the recorder has this tensor, and none at all has this byte.
+    shell(home, "cp weights new; yes | head -c 512K | dd of=new bs=512K seek=199 conv=notrunc 2>&1;"
+                "mv new weights; echo a | dd of=index bs=1 seek=9999 conv=notrunc 2>&1")
+    expect_saved(machine, *command, why="2 files differ", cwd=home)
+    shell(home, "echo a | dd of=weights bs=1 seek=99999 conv=notrunc 2>&1")
+    expect_saved(machine, *command, why=f"{home}/weights has changed", cwd=home)
+
+
+@pytest.mark.long
+def test_a_file_that_is_too_large_to_be_hashed_needs_its_time(machine, home):
+    shell(home, "truncate -s 17G index")
+    command = server(machine, "open('index').close()", "''")
+    expect_saved(machine, *command, cwd=home)
+    shell(home, "cp -p index new; mv new index")
+    expect_restored(machine, *command, cwd=home)
+    shell(home, "touch index")
+    expect_saved(machine, *command, why="index has another time, and is too large to be compared whole", cwd=home)
+
+
+def read_record(machine):
+    """What is expected of each path and why, for the only snapshot."""
+    snapshot, = machine.must("list")["snapshots"]
+    record = machine.must("inspect", snapshot["id"], "--reads")
+    return {row["path"]: (row["expected"], row["why"], row["optional"]) for row in record["paths"]}
+
+
+@pytest.mark.long
+def test_a_snapshot_has_only_the_size_of_a_file_that_the_workload_cannot_read(machine, home):
+    shell(home, "echo a > secret; chmod 600 secret")
+    machine.folder.chmod(0o755)
+    (_, *arguments), *options = server(machine, "size = os.stat('secret').st_size", "size")
+    command = ["/usr/bin/python3", *arguments], "--user", "nobody", *options
+    equal(expect_saved(machine, *command, cwd=home), 2)
+    equal(read_record(machine)[f"{home}/secret"], ("same size", "looked at", False))
+    shell(home, "echo b > secret")
+    equal(expect_restored(machine, *command, cwd=home), 2)
+    shell(home, "echo bb > secret")
+    equal(expect_saved(machine, *command, why="secret has changed", cwd=home), 3)
+
+
+@pytest.fixture(name="memory_limit")
+def file_of_memory_limit():
+    """That of a new control group."""
+    own = dict(line.split(":", 2)[1:] for line in pathlib.Path("/proc/self/cgroup").read_text().splitlines())
+    above, name = (f"memory{own['memory']}", "memory.limit_in_bytes") if "memory" in own else ("", "memory.max")
+    try:
+        group = pathlib.Path(tempfile.mkdtemp(prefix="stasis-test.", dir=f"/sys/fs/cgroup/{above}"))
+    except OSError as error:
+        pytest.skip(f"can't create a control group: {error}")
+    try:
+        if not (group / name).exists():
+            pytest.skip("new control groups have no limit of memory")
+        yield group / name
+    finally:
+        wait_until(lambda: run("rmdir", group, check=False).returncode == 0, "the end of the control group")
+
+
+@pytest.mark.parametrize("reads", [True, False], ids=["read", "unread"])
+@pytest.mark.long(but=["read"])
+def test_a_memory_limit_counts_if_the_start_has_read_it(memory_limit, machine, home, reads):
+    command = server(machine, f"heap = read('{memory_limit}').strip()" if reads else "heap = ''", "heap")
+    more = {"cwd": home, "before": ("sh", "-c", 'echo $$ > "$0"; exec "$@"', memory_limit.with_name("cgroup.procs"))}
+    memory_limit.write_text("400M")
+    expect_saved(machine, *command, **more)
+    expect_restored(machine, *command, **more)
+    memory_limit.write_text("800M")
+    if reads:
+        equal(expect_saved(machine, *command, why="memory limit, which was 400.0 MiB and is 800.0 MiB now", **more),
+              str(800 << 20))
+    else:
+        expect_restored(machine, *command, **more)
+
+
+def test_inspect_shows_the_record(machine, home):
+    shell(home, "mkdir -p plugins .cache .triton tmp; echo a | tee settings .cache/model .triton/kernel > beat")
+    command = server(machine, """
+list(map(read, ['settings', '.cache/' + 'model', '.triton/' + 'kernel', 'beat'])); os.listdir('plugins')
+os.path.exists('off\\033'); os.mkdir('tmp/work'); log = open('log', 'a')
+""", "''", mayDiffer=["beat"])
+    expect_saved(machine, *command, cwd=home, variables={"TMPDIR": str(home / "tmp")})
+    equal({path.removeprefix(f"{home}/"): row for path, row in read_record(machine).items() if f"{home}/" in path}, {
+        "settings": ("same contents", "read", False),
+        "plugins": ("same names", "listed", False),
+        "off\033": ("missing", "looked for", False),
+        "log": ("not rotated", "written; a log", True),
+        "tmp/work": ("a folder", "created; a restore creates it", True),
+        ".cache/model": ("same contents", "read; in a download cache", True),
+        ".triton/kernel": ("anything", "a compile cache, for Triton", False),
+        "beat": ("anything", "allowed to differ", False)})
+    snapshot, = machine.must("list")["snapshots"]
+    text = run(*(word for word in machine.command("inspect", snapshot["id"], "--reads") if word != "--json")).stdout
+    check(re.search(rf"\nmissing +looked for +{home}/off\\x1b\n", text), text[-2000:])
 
 
 def test_a_first_start_does_not_stand_for_the_later_ones(machine, home):
@@ -272,6 +447,16 @@ def test_a_start_that_writes_its_open_databases_gets_advice_that_helps(machine, 
     line = expect_unsaved(machine, *server(machine, start, "''"), why="2 files differ", cwd=home)
     contains(line, f"{home}/a.db was changed", f"{home}/b.db was changed", "after it is ready")
     check("mayDiffer" not in line, line)
+
+
+@pytest.mark.long
+def test_a_log_that_is_open_for_reading_too_may_be_allowed_to_differ(machine, home):
+    shell(home, "echo a > app.log")
+    start = "log = open('app.log', 'a+'); print(1, file=log, flush=True)"
+    contains(expect_unsaved(machine, *server(machine, start, "''"), why="app.log was changed", cwd=home), "`mayDiffer`")
+    command = server(machine, start, "print(2, file=log, flush=True)", mayDiffer=["app.log"])
+    expect_saved(machine, *command, cwd=home)
+    expect_restored(machine, *command, cwd=home)
 
 
 def test_a_start_that_uses_the_name_of_its_machine(machine, home):

@@ -19,10 +19,16 @@ static inline bool pattern_may_match(const char *name, const char *pattern)
                        : memmem(name, strlen(name), text, length) != NULL;
 }
 
-/* The list ends with NULL. A wildcard also matches slashes. */
+/* A wildcard also matches slashes. */
+static inline bool pattern_matches(const char *name, const char *pattern)
+{
+    return pattern_may_match(name, pattern) && fnmatch(pattern, name, 0) == 0;
+}
+
+/* The list ends with NULL. */
 static inline bool pattern_matches_any(const char *name, const char *const *patterns)
 {
-    while (*patterns && !(pattern_may_match(name, *patterns) && fnmatch(*patterns, name, 0) == 0))
+    while (*patterns && !pattern_matches(name, *patterns))
         patterns++;
     return *patterns != NULL;
 }

@@ -80,6 +80,16 @@ json_t *file_describe_log(int handle)
                           : 0);
 }
 
+json_t *file_describe_creation(int handle)
+{
+    json_t *creation = file_describe_log(handle);
+    struct stat st = {0};
+
+    (void)fstat(handle, &st);
+    (void)json_object_set_new(creation, "modified", fingerprint_describe_time(st.st_mtim));
+    return creation;
+}
+
 static void note_change(struct file_row *row, const char *change)
 {
     file_row_note(row, row->path, DIFFERENCE_CHANGED, row->if_changed, "%s %s", row->path, change);
@@ -152,7 +162,15 @@ static void note_sampled_doubt(struct file_row *row)
                       row->path,
                       row->origin == FILE_IS_OF_MODEL ? "checkpoint" : "workload read it");
     else
-        note_doubt(row, wordings[row->origin].changed);
+        note_doubt(row, "has another time, and is too large to be compared whole");
+}
+
+static void compare_size(const struct found_file *file)
+{
+    const json_t *bytes = json_object_get(file->row->saved, "bytes");
+
+    if (bytes && json_integer_value(bytes) != file->st.st_size)
+        note_change(file->row, wordings[FILE_WAS_LOOKED_AT].changed);
 }
 
 static void compare_fingerprint(const struct found_file *file)
@@ -171,17 +189,18 @@ static void compare_fingerprint(const struct found_file *file)
         return;
     reopened = row->fd ? -1 : file_reopen(file->handle);
     fd = row->fd ? file->handle : reopened;
-    if (fd == -EACCES && row->origin == FILE_WAS_LOOKED_AT)
+    if (fd == -EACCES && row->origin == FILE_WAS_LOOKED_AT) {
+        compare_size(file);
         return;
+    }
     if (fd >= 0 && !row->fd)
         fingerprint_read_ahead(row->saved, fd);
-    r = fd < 0 ? fd : fingerprint_matches(row->saved, fd);
+    r = fd < 0 ? fd : fingerprint_compare(row->saved, fd);
     if (r < 0)
         note_unreadable(row, r);
-    else if (r == 0)
+    else if (r == FINGERPRINT_DIFFERS)
         note_change(row, wordings[row->origin].changed);
-    else if ((has_saved_flag(row, "timed") && !fingerprint_has_time_of(row->saved, fd)) ||
-             fingerprint_may_miss_write(row->saved, fd))
+    else if (r == FINGERPRINT_DOUBTFUL)
         note_sampled_doubt(row);
 }
 
@@ -333,12 +352,12 @@ static void compare_absence(const struct found_file *file)
 static const struct {
     mode_t type; /* 0: any */
     int open_flags;
-    void (*compare)(const struct found_file *file); /* may be NULL */
+    void (*compare)(const struct found_file *file);
 } expectations[] = {
     [EXPECT_ABSENCE] = {0, O_NOFOLLOW, compare_absence},
     [EXPECT_FOLDER] = {S_IFDIR, 0, compare_folder},
     [EXPECT_LINK] = {S_IFLNK, O_NOFOLLOW, compare_link},
-    [EXPECT_FILE] = {S_IFREG, 0, NULL},
+    [EXPECT_FILE] = {S_IFREG, 0, compare_size},
     [EXPECT_FINGERPRINT] = {S_IFREG, 0, compare_fingerprint},
     [EXPECT_IDENTITY] = {S_IFREG, 0, compare_identity},
     [EXPECT_FORMER_LINES] = {S_IFREG, 0, compare_former_lines},
@@ -366,10 +385,24 @@ static int open_row(const struct file_table *table, const struct file_row *row)
 static bool has_saved_rights(const struct found_file *file)
 {
     const json_t *saved = json_object_get(file->row->saved, "rights");
+    const json_t *mode = json_object_get(file->row->saved, "mode");
     json_auto_t *rights =
         saved ? file_describe_rights(file->st.st_mode, file->st.st_uid, file->st.st_gid) : NULL;
 
-    return !saved || json_equal(rights, saved);
+    return (!saved || json_equal(rights, saved)) &&
+           (!mode || json_integer_value(mode) == (file->st.st_mode & ACCESSPERMS));
+}
+
+/* What an earlier restore has brought back has the time that it had in the source. A folder with
+ * files is judged by these. */
+static bool is_created_by_other(const struct found_file *file)
+{
+    const json_t *saved = json_object_get(file->row->saved, "created");
+    json_auto_t *now = saved ? file_describe_creation(file->handle) : NULL;
+
+    return saved && !has_same_member(saved, now, "modified") &&
+           !(has_same_member(saved, now, "inode") && has_same_member(saved, now, "born")) &&
+           (!S_ISDIR(file->st.st_mode) || folder_is_empty(file->handle));
 }
 
 static void compare_row(const struct file_table *table, struct file_row *row)
@@ -394,7 +427,9 @@ static void compare_row(const struct file_table *table, struct file_row *row)
         note_change(row, "has been replaced");
     } else if (!has_saved_rights(&file)) {
         note_change(row, "has another owner or other permissions");
-    } else if (expectations[row->expects].compare) {
+    } else if (is_created_by_other(&file)) {
+        note_change(row, "has been created by another program, and may be its lock");
+    } else {
         expectations[row->expects].compare(&file);
     }
 }

@@ -20,5 +20,6 @@ json_t *file_describe_stamp(int fd, const char *real);
 
 json_t *file_describe_rights(mode_t mode, uid_t owner, gid_t group);
 
-/* The member "log", for a descriptor with O_PATH. */
+/* The members "log" and "created", for a descriptor with O_PATH. */
 json_t *file_describe_log(int handle);
+json_t *file_describe_creation(int handle);

@@ -8,14 +8,13 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
-#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
 #include "base/basic/name-list.h"
 #include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "host/compare/read-list.h"
-#include "host/state/compile-caches.h"
+#include "host/state/exemptions.h"
 
 struct listed_folder {
     struct file_row *row;
@@ -70,13 +69,16 @@ static bool is_name_of_interest(const struct listed_folder *folder, const char *
            (json_object_get(saved, "modules") && is_python_module(folder, name, is_there));
 }
 
-/* A download may be more or less complete than that of the source. */
 static bool may_come_and_go(const struct listed_folder *folder, const char *path)
 {
-    return path_matches_patterns(path, folder->exempt) || file_is_log(path) ||
-           file_is_bytecode(path) || file_is_of_machine(path) || file_is_of_stasis(path) ||
-           compile_cache_contains(path) || file_is_in_hub_model(folder->row->path) ||
-           text_ends_with(path, "/.cache");
+    static const enum exemption_kind kinds[] = {EXEMPT_ALWAYS, EXEMPT_BYTECODE, EXEMPT_COMPILED,
+                                                EXEMPT_NAME};
+
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+        if (exemption_find(kinds[i], path))
+            return true;
+    return path_matches_patterns(path, folder->exempt) ||
+           (!json_object_get(folder->row->saved, "searched") && exemption_find(EXEMPT_LOG, path));
 }
 
 static void note_other_name(const struct listed_folder *folder, const char *name, bool is_new)
@@ -161,4 +163,11 @@ void folder_compare_names(struct file_row *row, int handle, const json_t *exempt
                       "%s can't be listed to compare it", row->path);
     else if (was_listed)
         find_other_names(&folder);
+}
+
+bool folder_is_empty(int handle)
+{
+    CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
+
+    return name_list_read_up_to(handle, 1, &list) == 0 && list.count == 0;
 }

@@ -7,6 +7,8 @@
 /* `handle`: the folder, with O_PATH. `exempt`: as in the table. */
 void folder_compare_names(struct file_row *row, int handle, const json_t *exempt);
 
+bool folder_is_empty(int handle);
+
 /* Sockets, pipes and devices come and go with the programs that serve them. */
 static inline bool folder_name_is_stored(mode_t mode)
 {

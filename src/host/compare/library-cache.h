@@ -7,8 +7,6 @@
 
 #include "host/compare/table.h"
 
-#define LIBRARY_CACHE_PATH "/etc/ld.so.cache"
-
 /* Returns a new object that has an array of paths for the name of each 64-bit library, in the
  * loader's order, up to the first that suits each processor. NULL: the file can't be read, or has
  * another format. `handle` may have O_PATH. */

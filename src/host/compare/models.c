@@ -75,6 +75,11 @@ static int add_content_rows(struct model_pair *pair, struct error *error)
         if (json_is_true(json_object_get(entry, "late"))) {
             r = add_model_row(pair, file->name, &file->fd, EXPECT_UNKNOWN, error);
         } else if (fingerprint_exists(entry) && !is_compared_elsewhere(pair, file)) {
+            CLEANUP(free_ptr) char *path = model_listing_path(&pair->now, file);
+            json_auto_t *stamp = file_describe_stamp(file->fd, path);
+
+            if (json_equal(stamp, json_object_get(entry, "stamp")))
+                continue;
             fingerprint_read_ahead(entry, file->fd);
             r = add_model_row(pair, file->name, &file->fd, EXPECT_FINGERPRINT, error);
         }

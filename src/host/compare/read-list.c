@@ -56,7 +56,7 @@ json_t *read_file_unknown(void)
     return json_build("{ss}", "digest", "");
 }
 
-static enum file_expectation choose_expectation(const json_t *entry, bool is_file)
+enum file_expectation read_entry_expectation(const json_t *entry, bool is_file)
 {
     const char *type = json_member_text(entry, "type");
 
@@ -89,7 +89,7 @@ static int add_read_rows(struct file_table *table, const json_t *list, bool are_
 
     for (size_t i = 0; r == 0 && i < json_array_size(list); i++) {
         const json_t *entry = json_array_get(list, i);
-        const enum file_expectation expects = choose_expectation(entry, are_files);
+        const enum file_expectation expects = read_entry_expectation(entry, are_files);
         CLEANUP(free_ptr) char *path = json_read_name(json_object_get(entry, "path"));
 
         if (!path || *path != '/')

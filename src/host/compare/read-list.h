@@ -9,14 +9,21 @@
 #include <jansson.h>
 
 #include "base/proc/open-as.h"
+#include "host/compare/table.h"
 
 /* In a snapshot: {"binding": BOOLEAN, "files": LIST}. The complete record of a start also has the
  * lists "paths", "exempt" and "machine" (machine-names.h). */
 #define READ_FILES_NAME "read-files.json"
 
+/* Beside it, with a complete record. The first is like it, with the entries of the workload's own
+ * temporary files, which have to be compared before a restore puts these in place. The second is
+ * only for users: {"ignored": {REASON: PATHS}, "optional": {REASON: PATHS}}. */
+#define READ_FIRST_NAME "read-first.json"
+#define READ_EXCUSES_NAME "read-excuses.json"
+
 /* Member of the manifest, with a complete record. Its "open" says whether the processes have a file
  * open that a restore may bring back where the record would notice it. Its "services" has the
- * addresses to which the start has connected. */
+ * addresses to which the start has connected, and "memory_limit" is true if it has read that. */
 #define START_RECORD_MEMBER "start_record"
 
 /* Of the member "type" in "paths". */
@@ -30,8 +37,8 @@
 enum { READ_FILES_MAXIMUM = 500000, READ_PATHS_MAXIMUM = 1000000, READ_NAMES_MAXIMUM = 2000000 };
 enum { READ_DOCUMENT_MAXIMUM = 256 << 20 };
 
-/* A restore on another machine has to read as much. Files above READ_SMALL_BYTES are hashed whole
- * until READ_WHOLE_BYTES are used up, and by samples then. */
+/* The recorder hashes files above READ_SMALL_BYTES whole until READ_WHOLE_BYTES are used up, and by
+ * samples then. */
 enum { READ_SMALL_BYTES = 256 << 10, READ_WHOLE_BYTES = 64 << 20, READ_SAMPLES = 64 };
 
 /* It is large, and meant for helper_memory(). A text is empty if no file is like that. */
@@ -52,6 +59,9 @@ int read_files_load(int fd, json_t **ret_document, struct error *error);
  * "out-of-memory", "system". */
 int read_files_compare(const json_t *document, const struct file_opener *opener,
                        struct read_findings *ret_findings, struct error *error);
+
+/* `is_file`: the entry is of the list "files". */
+enum file_expectation read_entry_expectation(const json_t *entry, bool is_file);
 
 /* Returns the path without links that the file of an entry had, or NULL. The caller frees it. */
 char *read_file_real_path(const json_t *entry);

@@ -26,7 +26,7 @@ enum file_expectation {
     EXPECT_ABSENCE,
     EXPECT_FOLDER, /* with its names, if it was listed */
     EXPECT_LINK,   /* with its target */
-    EXPECT_FILE,   /* with any contents */
+    EXPECT_FILE,   /* with any contents, but with its size if that is saved */
     EXPECT_FINGERPRINT,
     EXPECT_IDENTITY, /* as in host/state/file-identity.h */
     EXPECT_FORMER_LINES,

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "host/reads/lookups.h"
 
-#include <elf.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -13,20 +12,15 @@
 #include "base/basic/array.h"
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
-#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/text.h"
-#include "data/model/listing.h"
 #include "host/compare/compare.h"
 #include "host/compare/read-list.h"
 #include "host/files/path.h"
-#include "host/state/compile-caches.h"
+#include "host/state/exemptions.h"
 #include "host/state/file-digests.h"
 
 enum { LINKS_MAXIMUM = 40 }; /* as in path_resolution(7) */
-
-/* The times of files come from a clock that is up to this much behind. */
-#define TICK_NSEC INT64_C(10000000)
 
 /* A call that changes a file may wait for the journal or a processor before it returns. */
 #define CALL_NSEC INT64_C(100000000)
@@ -58,7 +52,7 @@ struct lookups lookups_new(int root, const struct mount_choice *choice)
                             .choice = *choice,
                             .all = allocate(READ_PATHS_MAXIMUM * sizeof(struct lookup *)),
                             .indexes = json_object(),
-                            .budget = {READ_WHOLE_BYTES, READ_SAMPLES},
+                            .budget = {.whole_bytes = READ_WHOLE_BYTES, .samples = READ_SAMPLES},
                             .since = read_date_nsec(),
                             .now = read_date_nsec()};
 }
@@ -94,9 +88,9 @@ static void report_unreadable_path(struct lookups *lookups, const struct lookup 
 /* Whether it may have changed since the call. A time in the future is from another clock. */
 static bool has_changed_since_call(const struct lookups *lookups, const struct lookup *lookup)
 {
-    const int64_t latest = read_date_nsec() + TICK_NSEC;
+    const int64_t latest = read_date_nsec() + LOOKUP_TICK_NSEC;
 
-    return (lookup->modified > lookups->now - TICK_NSEC && lookup->modified < latest) ||
+    return (lookup->modified > lookups->now - LOOKUP_TICK_NSEC && lookup->modified < latest) ||
            (lookup->changed > lookups->now && lookup->changed < latest);
 }
 
@@ -166,7 +160,8 @@ static struct lookup *add_lookup(struct lookups *lookups, const char *path)
         lookup = allocate(sizeof *lookup);
         lookup->path = text_copy(path);
         lookup->index = (uint32_t)lookups->count;
-        lookup->is_watched = !is_path_of_kernel(lookups, path) && !file_is_bytecode(path) &&
+        lookup->is_watched = !is_path_of_kernel(lookups, path) &&
+                             !exemption_find(EXEMPT_BYTECODE, path) &&
                              (!mount || mount_choice_includes(&lookups->choice, mount));
         (void)json_object_set_new_nocheck(lookups->indexes, path,
                                           json_integer((json_int_t)lookups->count));
@@ -255,49 +250,21 @@ struct lookup *lookups_resolve(struct lookups *lookups, const char *directory, c
     return lookup;
 }
 
-static bool begins_with(int fd, const char magic[static 4])
-{
-    char start[4];
-
-    return pread(fd, start, sizeof start, 0) == sizeof start &&
-           memcmp(start, magic, sizeof start) == 0;
-}
-
-/* Each tensor gets a sample, a download from a hub is named by its checksum, programs differ
- * throughout if they differ at all, and compile caches are not compared. None of them should use up
- * the bytes that are hashed whole. */
-static bool are_samples_enough(const char *path, int fd)
-{
-    return model_name_classify(path) == MODEL_NAME_TENSORS || file_is_in_hub_model(path) ||
-           begins_with(fd, ELFMAG) ||
-           (compile_cache_contains(path) && !file_is_in_python_packages(path));
-}
-
-/* torch.save() writes a ZIP archive, whose end has the checksums of its tensors, and is sampled. */
-static bool is_archive_of_weights(const char *path, int fd)
-{
-    return model_name_classify(path) == MODEL_NAME_WEIGHTS && begins_with(fd, "PK\3\4");
-}
-
+/* The start does not wait for this process, so large files get only a few samples here. The
+ * checkpoint reads more of those that count. */
 static json_t *take_contents(struct lookups *lookups, struct lookup *lookup, int handle)
 {
     const bool is_large = lookup->bytes > READ_SMALL_BYTES && !text_ends_with(lookup->path, ".py");
-    struct fingerprint_budget samples = {.samples = READ_SAMPLES};
     CLEANUP(close_fd) int fd = S_ISREG(lookup->mode) ? file_reopen(handle) : -ENOENT;
     json_auto_t *contents = json_object();
-    bool is_sampled;
 
     if (fd == -EACCES || fd == -EPERM)
         report_unreadable_path(lookups, lookup, fd);
     if (fd < 0)
         return read_file_unknown();
-    is_sampled = is_large && are_samples_enough(lookup->path, fd);
     (void)json_object_set_new(contents, "stamp", file_describe_stamp(fd, lookup->path));
-    if (fingerprint_take(contents, fd, is_large, is_sampled ? &samples : &lookups->budget) < 0)
+    if (fingerprint_take(contents, fd, is_large, &lookups->budget) < 0)
         return read_file_unknown();
-    if (!is_sampled && json_object_get(contents, "samples") &&
-        !is_archive_of_weights(lookup->path, fd))
-        (void)json_object_set_new(contents, "timed", json_true());
     return json_incref(contents);
 }
 
@@ -340,6 +307,7 @@ static void note_read(struct lookups *lookups, struct lookup *lookup)
         return;
     forget_own_miss(lookups, lookup);
     lookup->uses |= LOOKUP_READ;
+    lookups->has_read_inventory |= text_ends_with(lookup->path, ".dist-info/RECORD");
     if (++lookups->read_files > READ_FILES_MAXIMUM)
         (void)error_set(&lookups->problem, "reads-unknown", 0,
                         "The start has read more than %d files", READ_FILES_MAXIMUM);
@@ -383,8 +351,14 @@ static void note_touch(const struct lookups *lookups, const struct lookup *chang
  * else is new about the file, its contents are still those that the start has read. */
 void lookups_note_status(struct lookups *lookups, struct lookup *lookup)
 {
+    CLEANUP(close_fd)
+    int fd = file_open_in_root(lookups->root, lookup->path, O_PATH | O_NOFOLLOW, 0);
+    struct stat st;
+
     note_touch(lookups, lookup);
-    if (lookup->doubted && lookup->mode && lookup->modified <= lookup->doubted - TICK_NSEC &&
+    if (lookup->mode && fd >= 0 && fstat(fd, &st) == 0)
+        lookup->mode = (lookup->mode & S_IFMT) | (st.st_mode & ALLPERMS);
+    if (lookup->doubted && lookup->mode && lookup->modified <= lookup->doubted - LOOKUP_TICK_NSEC &&
         is_time_of_call(lookup->changed, lookups->now)) {
         json_decref(lookup->contents);
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
@@ -422,7 +396,7 @@ static void note_denial(const struct lookups *lookups, struct lookup *lookup)
 
 bool lookups_need_only_existence(const struct lookups *lookups, const struct lookup *lookup)
 {
-    return file_is_in_python_packages(lookup->path) &&
+    return lookups->has_read_inventory && exemption_find(EXEMPT_INSTALLED, lookup->path) &&
            !(lookups->has_distant_bytecode && text_ends_with(lookup->path, ".py"));
 }
 
@@ -474,11 +448,11 @@ void lookups_note_look(struct lookups *lookups, struct lookup *lookup, int64_t r
         note_denial(lookups, lookup);
 }
 
-void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use)
+void lookups_note_change(struct lookups *lookups, struct lookup *lookup, unsigned uses)
 {
     note_touch(lookups, lookup);
     if (!(lookup->uses & LOOKUP_OWN))
-        lookup->uses |= LOOKUP_OWN | use;
+        lookup->uses |= LOOKUP_OWN | uses;
     if (lookup->uses & LOOKUP_READ && !lookup->contents)
         lookup->contents = lookups_hash_unchanged(lookups, lookup);
     if (!is_path_of_kernel(lookups, lookup->path))
@@ -510,9 +484,14 @@ void lookups_note_hard_link(struct lookups *lookups, struct lookup *source, stru
 
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags)
 {
-    const bool is_new = flags & O_TRUNC || (flags & O_CREAT && flags & O_EXCL) ||
+    const bool is_exclusive = flags & O_CREAT && flags & O_EXCL;
+    const bool is_new = flags & O_TRUNC || is_exclusive ||
                         (flags & O_CREAT && (lookup->uses & LOOKUP_MISSED || !lookup->mode ||
-                                             lookup->born > lookups->since - TICK_NSEC));
+                                             lookup->born > lookups->since - LOOKUP_TICK_NSEC));
+    const unsigned change =
+        (flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED) | (is_exclusive ? LOOKUP_EXCLUSIVE
+                                                                  : flags & O_TRUNC ? 0
+                                                                                    : LOOKUP_KEPT);
 
     if (!lookup->is_watched || flags & (O_PATH | O_DIRECTORY) ||
         (lookup->mode && !S_ISREG(lookup->mode))) {
@@ -520,35 +499,34 @@ void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t 
         return;
     }
     if (is_new)
-        lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
-    /* Many programs open their log for reading, too, without need. Elsewhere it may be a journal.
-     */
-    if ((flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC) &&
-        !(flags & O_APPEND && file_is_in_log_folder(lookup->path)))
+        lookups_note_change(lookups, lookup, change);
+    if ((flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC))
         note_read(lookups, lookup);
     if ((flags & O_ACCMODE) != O_RDONLY && !is_new)
-        lookups_note_change(lookups, lookup, flags & O_APPEND ? LOOKUP_APPENDED : LOOKUP_REPLACED);
+        lookups_note_change(lookups, lookup, change);
 }
 
 /* The folder has changed around the time of the call. New names show that by their own times. Any
- * other change has to be one of the start itself, or else a name may be gone that it has seen. */
+ * other change has to be one of the start itself, or else a name may be gone that it has seen. A
+ * mounted bucket makes up the times of its folders, so there only those of files say anything. */
 static void doubt_listing(const struct lookups *lookups, struct lookup *lookup, int folder,
-                          const struct name_list *list)
+                          const struct name_list *list, bool has_times)
 {
     json_decref(STEAL_PTR(lookup->stamp));
     lookup->late_names = json_object();
-    lookup->unexplained = is_time_of_call(lookup->changed, lookup->touched) ? 0 : lookup->changed;
+    lookup->unexplained =
+        !has_times || is_time_of_call(lookup->changed, lookup->touched) ? 0 : lookup->changed;
     for (size_t i = 0; i < list->count; i++) {
         struct statx st = {0};
         int64_t born;
 
         (void)statx(folder, list->names[i],
                     AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC,
-                    STATX_BTIME | STATX_CTIME, &st);
+                    STATX_TYPE | STATX_BTIME | STATX_CTIME, &st);
         born = convert_file_time(st.stx_mask & STATX_BTIME ? st.stx_btime : st.stx_ctime);
-        if (born > lookups->now - TICK_NSEC)
+        if (born > lookups->now - LOOKUP_TICK_NSEC && (has_times || !S_ISDIR(st.stx_mode)))
             (void)json_object_set_new_nocheck(lookup->late_names, list->names[i], json_true());
-        if (llabs(born - lookup->changed) < TICK_NSEC)
+        if (llabs(born - lookup->changed) < LOOKUP_TICK_NSEC)
             lookup->unexplained = 0;
     }
 }
@@ -557,14 +535,15 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
 {
     CLEANUP(name_list_done) struct name_list list = NAME_LIST_INIT;
     CLEANUP(close_fd) int folder = -1;
+    const struct mount *mount;
     int r;
 
     if (!lookup->is_watched || lookup->names)
         return;
+    mount = mount_table_find_path(lookups->choice.mounts, lookup->path);
     folder = file_open_in_root(lookups->root, lookup->path, O_RDONLY | O_DIRECTORY, 0);
     /* A file server or a mounted bucket may show old times for a folder. */
-    if (folder >= 0 &&
-        read_marks_report_writes(mount_table_find_path(lookups->choice.mounts, lookup->path)))
+    if (folder >= 0 && read_marks_report_writes(mount))
         lookup->stamp = file_describe_stamp(folder, lookup->path);
     r = folder < 0 ? folder
                    : name_list_read_up_to(folder, READ_NAMES_MAXIMUM - lookups->names, &list);
@@ -582,6 +561,7 @@ void lookups_note_listing(struct lookups *lookups, struct lookup *lookup)
         (void)json_array_append_new(lookup->names, json_string_nocheck(list.names[i]));
     }
     examine_path_again(lookups, lookup);
-    if (lookup->stamp && has_changed_since_call(lookups, lookup))
-        doubt_listing(lookups, lookup, folder, &list);
+    if (folder >= 0 && has_changed_since_call(lookups, lookup))
+        doubt_listing(lookups, lookup, folder, &list,
+                      !mount || !text_starts_with(mount->type, "fuse"));
 }

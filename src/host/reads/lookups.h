@@ -4,7 +4,7 @@
  * the start has used them, so the times of a file have to show that it has not changed in between.
  *
  * Two changes escape that: a file that is swapped for an older one just as the start opens it, and,
- * on a file server, a change in a folder just after the start has listed it.
+ * on FUSE, a name that goes or a folder that comes just after the start has listed its folder.
  */
 #pragma once
 
@@ -15,6 +15,9 @@
 #include "base/basic/error.h"
 #include "data/model/fingerprint.h"
 #include "host/reads/marks.h"
+
+/* The times of files come from a clock that is up to this much behind. */
+#define LOOKUP_TICK_NSEC INT64_C(10000000)
 
 enum lookup_use {
     /* Of what was there before the start. */
@@ -31,6 +34,9 @@ enum lookup_use {
     /* The start has tried to create this folder, and has then made sure that it is one. */
     LOOKUP_WANTED = 1 << 9,
     LOOKUP_ENSURED = 1 << 10,
+    /* More about its first change: it would have left former contents, or failed with any. */
+    LOOKUP_KEPT = 1 << 11,
+    LOOKUP_EXCLUSIVE = 1 << 12,
 };
 
 struct lookup {
@@ -42,6 +48,7 @@ struct lookup {
     uint32_t listed_at; /* how many lookups there were when this folder was listed */
     bool is_watched;
     bool has_modules;    /* it is a listed folder with Python modules */
+    bool is_searched;    /* it is a folder that was opened otherwise than by Python's import */
     bool has_used_files; /* it is a folder below which the start has read or written */
     mode_t mode;         /* 0: it does not exist */
     uid_t owner;
@@ -72,6 +79,8 @@ struct lookups {
     uint64_t task;      /* of that call */
     /* Python keeps compiled modules elsewhere than beside their sources. */
     bool has_distant_bytecode;
+    bool has_read_inventory; /* the list of the files of an installed Python package */
+    bool has_read_memory_limit;
     struct error problem; /* why they are incomplete; "reads-unknown" */
 };
 
@@ -99,13 +108,13 @@ void lookups_note_bytecode(struct lookups *lookups, const char *directory, const
 void lookups_note_wanted_folder(struct lookups *lookups, struct lookup *lookup);
 
 /* Whether a look at a file shows only that it exists. That is so in installed Python packages, of
- * which some programs look at every file. */
+ * which some programs look at each file that the package's inventory has. */
 bool lookups_need_only_existence(const struct lookups *lookups, const struct lookup *lookup);
 
-/* These are for calls that have succeeded. `flags` are those of open(2), and `use` is one of
- * LOOKUP_REPLACED and LOOKUP_REMOVED. */
+/* These are for calls that have succeeded. `flags` are those of open(2), and `uses` says how a
+ * change begins. */
 void lookups_note_open(struct lookups *lookups, struct lookup *lookup, uint64_t flags);
-void lookups_note_change(struct lookups *lookups, struct lookup *lookup, enum lookup_use use);
+void lookups_note_change(struct lookups *lookups, struct lookup *lookup, unsigned uses);
 void lookups_note_listing(struct lookups *lookups, struct lookup *lookup);
 void lookups_note_symbolic_link(struct lookups *lookups, struct lookup *link, const char *target);
 void lookups_note_hard_link(struct lookups *lookups, struct lookup *source, struct lookup *link);

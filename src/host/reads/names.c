@@ -10,14 +10,12 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
-#include "base/basic/pattern.h"
-#include "base/basic/text-list.h"
 #include "base/basic/text.h"
 #include "data/copy/digest.h"
 #include "data/model/lookup.h"
 #include "host/files/path.h"
 #include "host/reads/rules.h"
-#include "host/state/compile-caches.h"
+#include "host/state/exemptions.h"
 
 enum { TEXT_MAXIMUM = 1 << 20, SETTINGS_MAXIMUM = 64 << 10, NAMES_MAXIMUM = 4096 };
 enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings come first */
@@ -26,13 +24,18 @@ enum { UNNAMED_TEXTS_MAXIMUM = 512 }; /* a data set has many more, and settings 
 
 struct read_names read_names_new(int root)
 {
+    json_t *temporaries = json_object();
+
+    for (const struct exemption *row = exemptions; row->pattern; row++)
+        if (row->kind == EXEMPT_TEMPORARY && *row->pattern == '/')
+            (void)json_object_set_new(temporaries, row->pattern, json_true());
     return (struct read_names){.root = root,
                                .commands = json_object(),
                                .named = json_object(),
                                .links = json_object(),
                                .caches = json_object(),
                                .compile_caches = json_object(),
-                               .temporaries = json_build("{sb sb}", "/tmp", 1, "/var/tmp", 1)};
+                               .temporaries = temporaries};
 }
 
 void read_names_done(struct read_names *names)
@@ -71,19 +74,9 @@ enum word_role {
  * `MODEL_CACHE=PATH`, but not in `--use-cache PATH` or `--no-cache-dir PATH`. */
 static enum word_role find_next_role(const char *word)
 {
-    static const char *const keys[] = {"*[cC]ache*[dD]ir",
-                                       "*[cC]ache*[dD]irectory",
-                                       "*[cC]ache*[fF]older",
-                                       "*[cC]ache*[pP]ath",
-                                       "*[cC]ache*[rR]oot",
-                                       "--cache",
-                                       "*CACHE*",
-                                       "HF_HOME",
-                                       NULL};
-
-    if (text_is_one_of(word, compile_cache_variables))
+    if (exemption_find_setting(EXEMPT_COMPILED, word))
         return WORD_NAMES_COMPILE_CACHE;
-    return pattern_matches_any(word, keys) && !strpbrk(word, "/.") &&
+    return exemption_find_setting(EXEMPT_DOWNLOAD, word) && !strpbrk(word, "/.") &&
                    !text_starts_with(word, "--no-")
                ? WORD_NAMES_CACHE
                : WORD_NAMES;
@@ -124,9 +117,10 @@ static void add_text_items(struct read_names *names, const char *directory, char
 
     for (char *item = text, *next; item < text + length; item = next) {
         const char *value = strchr(item, '=') ? strchr(item, '=') + 1 : item;
+        CLEANUP(free_ptr) char *name = text_format("%.*s", (int)strcspn(item, "="), item);
 
         next = item + strlen(item) + 1;
-        if (text_starts_with(item, "TMPDIR=/"))
+        if (*value == '/' && exemption_find_setting(EXEMPT_TEMPORARY, name))
             remember_name(names->temporaries, value, json_true());
         if (strpbrk(value, SEPARATORS))
             add_path_word(names, directory, value, WORD_NAMES);

@@ -12,6 +12,7 @@
 #include "base/basic/cleanup.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
+#include "base/basic/pattern.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
 #include "data/model/lookup.h"
@@ -19,10 +20,38 @@
 #include "host/compare/read-list.h"
 #include "host/reads/marks.h"
 #include "host/reads/rules.h"
+#include "host/state/exemptions.h"
 #include "host/state/file-digests.h"
 
 #define BYTECODE_FOLDER "/__pycache__/"
 #define DELETED_SUFFIX " (deleted)"
+
+/* A program that runs for long reads these in passing, and again when it needs them. No cold start
+ * follows a restore by hand that is refused, so this record expects less than that of a start. */
+static const char *const passing_files[] = {"/etc/hostname",
+                                            "/etc/passwd",
+                                            "/etc/group",
+                                            "/etc/ld.so.cache",
+                                            "/etc/lsb-release",
+                                            "/etc/debian_version",
+                                            "*/os-release",
+                                            "*/machine-id",
+                                            "*resolv.conf",
+                                            "*/gconv-modules.cache",
+                                            "/run/utmp",
+                                            "/run/systemd/*",
+                                            "/run/udev/*",
+                                            "/run/nvidia*",
+                                            "/var/lib/sss/*",
+                                            "/var/log/*",
+                                            "/usr/include/*",
+                                            "/usr/lib/gcc/*",
+                                            "/usr/libexec/gcc/*",
+                                            "*.dist-info/RECORD",
+                                            "*.pid",
+                                            "*/.git/*",
+                                            "*/stored_tokens",
+                                            NULL};
 
 struct read_record read_record_new(int root, const struct mount_table *mounts)
 {
@@ -295,9 +324,8 @@ void read_record_hash_modules(struct read_record *record)
 
 static json_t *describe_read_file(const struct read_record *record, const char *real, json_t *entry)
 {
-    static const char *const private_members[] = {"link", "module", "reader", "inherited"};
-    const unsigned facts =
-        FACT_LASTING | FACT_READ | FACT_FILE | read_names_find_facts(&record->names, real);
+    static const char *const private_members[] = {"link", "module", "reader", "inherited", "mode"};
+    const unsigned facts = FACT_READ | FACT_FILE | read_names_find_facts(&record->names, real);
     json_t *described = json_build("{so}", "path", json_build_name(real));
 
     if (json_object_get(entry, "own") || is_own_path(record, real))
@@ -309,8 +337,10 @@ static json_t *describe_read_file(const struct read_record *record, const char *
         (void)json_object_set(described, "path", json_object_get(entry, "link"));
         (void)json_object_set_new(described, "real", json_build_name(real));
     }
-    if (!json_object_get(entry, "inherited") &&
-        path_rule_choose(real, facts).demand == DEMAND_NOTHING)
+    if (pattern_matches_any(real, passing_files) ||
+        (!json_object_get(entry, "inherited") &&
+         (exemption_find(EXEMPT_LOG, real) ||
+          path_rule_choose(real, facts).demand == DEMAND_NOTHING)))
         (void)json_object_set_new(described, "exempt", json_true());
     return described;
 }

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/basic/cleanup.h"
-#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/json-build.h"
 #include "base/basic/pattern.h"
@@ -18,6 +17,7 @@
 #include "host/reads/rules.h"
 #include "host/reads/start-record.h"
 #include "host/reads/temporary-uses.h"
+#include "host/state/exemptions.h"
 
 struct start_list {
     struct lookups *lookups;
@@ -50,16 +50,52 @@ static bool is_below_own_folder(const struct lookups *lookups, const struct look
     return false;
 }
 
-/* Python lists the folders of its modules without regard to other files, a logger lists that of its
- * logs, and a compiler lists the temporary folder. */
+/* Whether the start has created it, or a folder above it, in a temporary folder, exclusively and
+ * for its user alone. */
+static bool is_private_temporary(const struct start_list *list, const struct lookup *lookup)
+{
+    const size_t length = text_starts_with(lookup->path, "/dev/shm/")
+                              ? strlen("/dev/shm")
+                              : read_names_find_temporary(list->names, lookup->path);
+    CLEANUP(free_ptr) char *path = length ? text_copy(lookup->path) : NULL;
+
+    for (char *slash; path && (slash = strrchr(path, '/')) >= path + length; *slash = 0) {
+        const struct lookup *own = lookups_find(list->lookups, path);
+
+        if (own && has_use(own, LOOKUP_EXCLUSIVE) && !(own->mode & (S_IRWXG | S_IRWXO)))
+            return true;
+    }
+    return false;
+}
+
+/* Python lists the folders of its modules, and with -m its working directory, without regard to
+ * other files. */
+static bool is_listed_for_imports(const struct start_list *list, const struct lookup *folder)
+{
+    return !folder->is_searched &&
+           (folder->has_modules || text_equal(folder->path, list->directory));
+}
+
+/* Whether the start has created a file that the next one would find by a listing, as a database its
+ * journals. A compiler lists the temporary folder. */
 static bool is_found_by_listing(const struct start_list *list, const struct lookup *lookup)
 {
     CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
     const struct lookup *folder = lookups_find(list->lookups, parent);
 
-    return folder && folder->names && !folder->has_modules &&
-           !read_names_is_temporary(list->names, parent) && !text_equal(parent, list->directory) &&
-           !file_is_in_log_folder(lookup->path);
+    return folder && folder->names && !is_listed_for_imports(list, folder) &&
+           !read_names_is_temporary(list->names, parent) &&
+           (!lookup->born || lookup->born > list->lookups->since - LOOKUP_TICK_NSEC);
+}
+
+/* A program opens its lock file for reading and writing, and creates it if need be. */
+static bool is_ensured(const struct start_list *list, const struct lookup *lookup)
+{
+    if (S_ISREG(lookup->mode))
+        return has_use(lookup, LOOKUP_KEPT) && lookup->bytes == 0 &&
+               read_names_find_temporary(list->names, lookup->path) > 0;
+    return json_array_size(lookup->names) == 0 && !json_object_get(list->present, lookup->path) &&
+           json_object_get(list->temporary->folders, lookup->path);
 }
 
 static unsigned gather_facts(const struct start_list *list, const struct lookup *lookup)
@@ -68,22 +104,34 @@ static unsigned gather_facts(const struct start_list *list, const struct lookup 
     const bool is_own = is_moved || has_use(lookup, LOOKUP_OWN);
     const bool is_missed = has_use(lookup, LOOKUP_MISSED);
     const bool was_there = lookup->contents && !is_moved && !(is_missed && is_own);
-    const bool is_prepared = S_ISDIR(lookup->mode) && !lookup->has_used_files &&
-                             has_use(lookup, LOOKUP_OWN | LOOKUP_ENSURED);
-    const bool is_empty_folder =
-        json_array_size(lookup->names) == 0 && !json_object_get(list->present, lookup->path);
+    const bool is_read_back = !was_there && has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
+    const struct {
+        enum path_fact fact;
+        bool is_true;
+    } facts[] = {
+        {FACT_READ, was_there},
+        {FACT_OWN, is_own},
+        {FACT_READ_BACK, is_read_back},
+        {FACT_APPENDED, has_use(lookup, LOOKUP_APPENDED)},
+        {FACT_GROWN, has_use(lookup, LOOKUP_APPENDED) && is_read_back && lookup->bytes > 0 &&
+                         lookup->modified >= list->lookups->since - LOOKUP_TICK_NSEC},
+        {FACT_MISSED, is_missed},
+        {FACT_WOULD_FIND,
+         has_use(lookup, LOOKUP_OWN)
+             ? (has_use(lookup, LOOKUP_KEPT) && is_read_back) || is_found_by_listing(list, lookup)
+             : is_moved},
+        {FACT_ENSURED, is_ensured(list, lookup)},
+        {FACT_PREPARED, S_ISDIR(lookup->mode) && !lookup->has_used_files &&
+                            has_use(lookup, LOOKUP_OWN | LOOKUP_ENSURED)},
+        {FACT_FILE, S_ISREG(lookup->mode)},
+        {FACT_EXCLUSIVE, has_use(lookup, LOOKUP_EXCLUSIVE)},
+        {FACT_PRIVATE, is_own && is_private_temporary(list, lookup)},
+    };
+    unsigned all = read_names_find_facts(list->names, lookup->path);
 
-    return read_names_find_facts(list->names, lookup->path) | (was_there ? FACT_READ : 0) |
-           (is_own ? FACT_OWN : 0) | (is_missed ? FACT_MISSED : 0) |
-           (!was_there && has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK) ? FACT_READ_BACK : 0) |
-           (has_use(lookup, LOOKUP_APPENDED) ? FACT_APPENDED : 0) |
-           (lookup->bytes > 0 && lookup->modified >= list->lookups->since ? FACT_GROWN : 0) |
-           (has_use(lookup, LOOKUP_OWN) && is_found_by_listing(list, lookup) ? FACT_LISTED : 0) |
-           (is_empty_folder && json_object_get(list->temporary->folders, lookup->path)
-                ? FACT_ENSURED
-                : 0) |
-           (is_prepared ? FACT_PREPARED : 0) | (S_ISREG(lookup->mode) ? FACT_FILE : 0) |
-           (S_ISLNK(lookup->mode) ? FACT_LINK : 0);
+    for (size_t i = 0; i < sizeof facts / sizeof *facts; i++)
+        all |= facts[i].is_true ? facts[i].fact : 0;
+    return all;
 }
 
 /* A name that is newer than the listing is left out, so that a restore finds it new. But a folder
@@ -114,6 +162,8 @@ static void add_listed_names(const struct start_list *list, const struct lookup 
     (void)json_array_extend(allowed, json_object_get(list->free_names, folder->path));
     (void)json_object_set(entry, "names", needed);
     (void)json_object_set(entry, "stamp", folder->stamp);
+    if (!is_listed_for_imports(list, folder))
+        (void)json_object_set_new(entry, "searched", json_true());
     if (json_array_size(allowed) > 0)
         (void)json_object_set(entry, "written", allowed);
     if (folder->unexplained && !(facts & FACT_OWN))
@@ -144,13 +194,15 @@ static json_t *describe_path(const struct start_list *list, const struct lookup 
                    : NULL;
     entry = json_build("{ss}", "type",
                        S_ISDIR(lookup->mode) ? READ_TYPE_FOLDER
-                       : facts & FACT_LINK   ? READ_TYPE_LINK
+                       : lookup->target      ? READ_TYPE_LINK
                                              : READ_TYPE_FILE);
     if (lookup->target)
         (void)json_object_set_new(entry, "target", json_build_name(lookup->target));
     if (has_use(lookup, LOOKUP_DENIED))
         (void)json_object_set_new(entry, "rights",
                                   file_describe_rights(lookup->mode, lookup->owner, lookup->group));
+    if (facts & FACT_FILE && !is_own && !lookups_need_only_existence(list->lookups, lookup))
+        (void)json_object_set_new(entry, "bytes", json_integer((json_int_t)lookup->bytes));
     if (lookup->names && S_ISDIR(lookup->mode))
         add_listed_names(list, lookup, facts, entry);
     (void)json_object_set(entry, "present", json_object_get(list->present, lookup->path));
@@ -250,6 +302,21 @@ static json_t *describe_contents(const struct start_list *list, struct lookup *l
     return NULL;
 }
 
+/* A file or an empty folder that is created exclusively may be a lock. But each machine has made
+ * the folders of its caches, and has fetched what it has missed there. */
+static json_t *describe_creation(const struct start_list *list, const struct lookup *lookup,
+                                 unsigned facts)
+{
+    const bool is_folder = S_ISDIR(lookup->mode);
+    CLEANUP(close_fd)
+    int handle = file_open_in_root(list->lookups->root, lookup->path, O_PATH | O_NOFOLLOW, 0);
+
+    return handle < 0 || (is_folder && !folder_is_empty(handle)) ||
+                   ((is_folder || facts & FACT_MISSED) && path_is_cached(lookup->path, facts))
+               ? NULL
+               : file_describe_creation(handle);
+}
+
 static void add_lookup_to_list(const struct start_list *list, struct lookup *lookup)
 {
     const unsigned facts = gather_facts(list, lookup);
@@ -260,7 +327,14 @@ static void add_lookup_to_list(const struct start_list *list, struct lookup *loo
     if (!entry)
         return;
     is_file = !json_object_get(entry, "type");
-    has_link = is_file && lookup->opened && !file_is_in_hub_model(lookup->path);
+    has_link = is_file && lookup->opened && !exemption_find(EXEMPT_HUB_MODEL, lookup->path);
+    /* Each fstat(2) shows the permissions. The start has chosen those of its own files. */
+    if ((S_ISREG(lookup->mode) || S_ISDIR(lookup->mode)) && !(facts & FACT_MISSED) &&
+        (!(facts & FACT_OWN) || facts & FACT_READ) &&
+        !exemption_find(EXEMPT_INSTALLED, lookup->path))
+        (void)json_object_set_new(entry, "mode", json_integer(lookup->mode & ACCESSPERMS));
+    if (facts & FACT_EXCLUSIVE && !(facts & FACT_READ))
+        (void)json_object_set_new(entry, "created", describe_creation(list, lookup, facts));
     (void)json_object_set_new(entry, "path",
                               json_build_name(has_link ? lookup->opened : lookup->path));
     if (has_link)
@@ -370,8 +444,9 @@ json_t *start_record_describe(struct start_record *record, struct read_names *na
 
         return json_build("{ss}", "problem", message);
     }
-    return json_build("{sO sO so so so sO*}", "files", files, "paths", paths, "folders",
+    return json_build("{sO sO so so so sO* sb}", "files", files, "paths", paths, "folders",
                       temporary_uses_list_folders(&temporary), "caches",
                       read_names_list_compile_caches(names), "directory",
-                      json_build_name(record->directory), "services", record->services);
+                      json_build_name(record->directory), "services", record->services,
+                      "memory_limit", (int)lookups->has_read_memory_limit);
 }

@@ -13,6 +13,7 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/json-build.h"
+#include "base/basic/text-list.h"
 #include "base/basic/text.h"
 #include "data/model/lookup.h"
 #include "host/files/path.h"
@@ -23,7 +24,8 @@ enum { SERVICES_MAXIMUM = 64, DNS_PORT = 53 };
  * A task is {"directory": {"path": PATH}, "files": {DESCRIPTOR: [PATH, INODE]}, "process": PID}.
  * Tasks share the two objects where they share them in the kernel. close(2) is not traced, so a
  * descriptor may have become a pipe meanwhile. Between the two events of a link, the task also
- * has the path of its "source".
+ * has the path of its "source". One that has loaded a Python module has "python", whose number is
+ * the index of the folder that it has looked at last, or -1.
  */
 
 struct task_key {
@@ -85,9 +87,10 @@ static json_t *copy_traced_task(const json_t *task, uint64_t shared)
 {
     json_t *directory = json_object_get(task, "directory"), *files = json_object_get(task, "files");
 
-    return json_build("{so so}", "directory",
+    return json_build("{so so so*}", "directory",
                       shared & CLONE_FS ? json_incref(directory) : json_copy(directory), "files",
-                      shared & CLONE_FILES ? json_incref(files) : json_copy(files));
+                      shared & CLONE_FILES ? json_incref(files) : json_copy(files), "python",
+                      json_copy(json_object_get(task, "python")));
 }
 
 /* A new task has the id of its thread as key until its first event. The kernel uses the later key
@@ -270,11 +273,38 @@ static bool has_passed_link_of_kernel(const struct path_use *use, const struct l
              !text_equal(path_name(use->path), "exe")));
 }
 
+/* Python's import looks at the time of a folder, and lists it at once by its absolute path. Any
+ * other listing may be a search for files of any kind. */
+static void follow_python_import(const struct path_use *use, struct lookup *lookup)
+{
+    json_t *python = json_object_get(use->task, "python");
+
+    if (use->action == TRACE_OPEN && S_ISDIR(lookup->mode) && !(use->flags & O_PATH))
+        lookup->is_searched |=
+            !python || json_integer_value(python) != lookup->index || *use->path != '/';
+    if (python)
+        (void)json_integer_set(python, use->action == TRACE_LOOK ? (json_int_t)lookup->index : -1);
+    else if (use->action == TRACE_OPEN &&
+             (text_ends_with(use->path, ".pyc") || text_ends_with(use->path, ".py")))
+        (void)json_object_set_new(use->task, "python", json_integer(-1));
+}
+
+/* Runtimes size their heaps by these. Version 1 has the limit of parent groups in memory.stat. */
+static bool is_of_memory_limit(const struct path_use *use, const struct lookup *lookup)
+{
+    static const char *const names[] = {"memory.max", "memory.high", "memory.limit_in_bytes",
+                                        "memory.stat", NULL};
+
+    return use->action == TRACE_OPEN && text_equal(lookup->path, "/sys") &&
+           text_is_one_of(path_name(use->path), names);
+}
+
 static void note_successful_use(struct lookups *lookups, const struct path_use *use,
                                 struct lookup *lookup)
 {
     const char *source = json_string_value(json_object_get(use->task, "source"));
 
+    follow_python_import(use, lookup);
     switch (use->action) {
     case TRACE_OPEN:
         lookups_note_open(lookups, lookup, use->flags);
@@ -297,8 +327,10 @@ static void note_successful_use(struct lookups *lookups, const struct path_use *
     case TRACE_SYMLINK:
         lookups_note_symbolic_link(lookups, lookup, source);
         break;
-    case TRACE_REPLACE:
     case TRACE_MAKE_FOLDER:
+        lookups_note_change(lookups, lookup, LOOKUP_REPLACED | LOOKUP_EXCLUSIVE);
+        break;
+    case TRACE_REPLACE:
     case TRACE_BIND:
     case TRACE_REMOVE:
         lookups_note_change(lookups, lookup,
@@ -365,6 +397,7 @@ static void note_path_use(struct start_record *record, struct path_use *use)
         lookup = lookups_resolve(lookups, use->directory, use->path, does_use_follow_link(use));
     if (use->action == TRACE_OPEN && result >= 0)
         set_task_file(use->task, result, NULL);
+    lookups->has_read_memory_limit |= lookup && is_of_memory_limit(use, lookup);
     if (is_known ? lookup && has_passed_link_of_kernel(use, lookup)
                  : is_unknown_path_needed(use, is_of_process))
         (void)error_set(
@@ -384,6 +417,7 @@ static void note_execution(struct start_record *record, struct path_use *use)
 
     if (!use->event->is_second) {
         record->has_executed = true;
+        (void)json_object_del(use->task, "python");
         note_path_use(record, use);
         return;
     }

@@ -31,7 +31,8 @@ void start_record_free(struct start_record *record);
 void start_record_update(struct start_record *record);
 
 /* Returns a new object like READ_FILES_NAME (docs/internals/snapshot-format.md), or one with only
- * the text "problem". It has "directory", "services", and "caches" in place of "exempt". Its list
+ * the text "problem". It has "directory", "services", "caches" in place of "exempt", and
+ * "memory_limit", which is true if the start has read that. Its list
  * "folders" has the temporary folders that the start would have created if they had been missing.
  * It also has the entries that don't count. Each has "facts" (rules.h) in place of the members that
  * follow from those. */

@@ -5,7 +5,6 @@
  * something by that listing. And a reboot removes folders there that the start would create again.
  *
  * So if it has used a.conf there, all *.conf count, but the first file of a kind is not noticed.
- * Neither are files that others put into a temporary folder that the start has created.
  */
 #pragma once
 

@@ -107,7 +107,6 @@ const struct traced_call traced_calls[TRACED_CALLS] = {
     [SYS_swapon] = {TRACE_UNKNOWN},
     [SYS_swapoff] = {TRACE_UNKNOWN},
 
-#ifdef __x86_64__
     [SYS_uselib] = {TRACE_UNKNOWN},
     [337 ... 423] = {TRACE_UNKNOWN}, /* not yet in use */
 
@@ -133,5 +132,4 @@ const struct traced_call traced_calls[TRACED_CALLS] = {
     [SYS_utimes] = {TRACE_CHANGE_STATUS, TRACE_FOLLOWS, .path = 1},
     [SYS_futimesat] = {TRACE_CHANGE_STATUS, TRACE_FOLLOWS, .directory = 1, .path = 2},
     [SYS_dup2] = {TRACE_DUPLICATE, .directory = 1},
-#endif
 };

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "base/basic/cleanup.h"
-#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/json-member.h"
 #include "base/basic/text.h"
@@ -14,7 +13,7 @@
 #include "data/copy/sha256.h"
 #include "data/model/lookup.h"
 #include "host/files/path.h"
-#include "host/state/compile-caches.h"
+#include "host/state/exemptions.h"
 #include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
 
@@ -26,8 +25,10 @@ static void add_named_caches(json_t *folders, pid_t pid, int root)
 
     if (file_read(AT_FDCWD, path, ENVIRONMENT_MAXIMUM, &variables, &length) < 0)
         return;
-    for (const char *const *name = compile_cache_variables; *name; name++) {
-        const char *value = process_find_variable(variables, length, *name);
+    for (const struct exemption *row = exemptions; row->pattern; row++) {
+        const char *value = row->kind == EXEMPT_COMPILED && *row->pattern == '$'
+                                ? process_find_variable(variables, length, row->pattern + 1)
+                                : NULL;
         CLEANUP(close_fd)
         int fd = value && *value == '/' ? file_open_in_root(root, value, O_PATH, 0) : -1;
         CLEANUP(free_ptr) char *real = fd < 0 ? NULL : model_real_path(root, fd);
@@ -39,11 +40,11 @@ static void add_named_caches(json_t *folders, pid_t pid, int root)
 
 static bool is_in_kernel_cache(const char *path, json_t *folders)
 {
-    bool found = compile_cache_contains(path);
+    bool found = exemption_find(EXEMPT_COMPILED, path) != NULL;
 
     for (void *at = json_object_iter(folders); at; at = json_object_iter_next(folders, at))
         found |= path_is_within(path, json_object_iter_key(at));
-    return found && !file_is_in_python_packages(path);
+    return found && !exemption_find(EXEMPT_INSTALLED, path);
 }
 
 void compiled_kernels_mark(json_t *uses, const struct process_tree *tree, int root)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Libraries that an engine has compiled into one of its caches (compile-caches.h). Their paths
+ * Libraries that an engine has compiled into one of its caches (exemptions.h). Their paths
  * stand for their sources, but each build has other bytes, and a new machine has none. So a
  * snapshot contains them whatever their age (kept-files.h). A machine that has its own build keeps
  * it, and the copy maps the saved one under an alias in the same folder.

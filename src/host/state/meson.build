@@ -1,6 +1,6 @@
 state_lib = static_library('state',
-  'compile-caches.c', 'compiled-kernels.c',
-  'digest-cache.c', 'file-digests.c', 'file-identity.c',
+  'compiled-kernels.c',
+  'digest-cache.c', 'exemptions.c', 'file-digests.c', 'file-identity.c',
   'file-uses.c', 'attributes.c', 'enter.c', 'kept-files.c', 'kept-files-save.c', 'kinds.c', 'remap.c',
   'resources.c', 'shared-memory.c', 'shared-memory-index.c',
   'socket-groups.c', 'socket-links.c', 'socket-options.c',

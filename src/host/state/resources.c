@@ -164,6 +164,24 @@ static char *list_lower_limits(const json_t *tight, const json_t *loose, const j
     return text.data;
 }
 
+char *resources_find_other_memory_limit(const json_t *source, const json_t *copy)
+{
+    static const char *const names[] = {"memory.max", "memory.high"};
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        const json_t *before = json_object_get(json_object_get(source, "limits"), names[i]);
+        const json_t *now = json_object_get(json_object_get(copy, "limits"), names[i]);
+        CLEANUP(free_ptr) char *former = NULL, *present = NULL;
+
+        if (!(before && is_lower_limit(before, now)) && !(now && is_lower_limit(now, before)))
+            continue;
+        former = before ? format_limit(names[i], before) : text_copy("not set");
+        present = now ? format_limit(names[i], now) : text_copy("not set");
+        return text_format("was %s and is %s now", former, present);
+    }
+    return NULL;
+}
+
 void resources_compare(const json_t *source, const json_t *copy, struct reporter *reporter)
 {
     const double before = effective_processors(source), now = effective_processors(copy);

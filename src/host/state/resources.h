@@ -31,5 +31,9 @@ unsigned resources_count_processors(const json_t *resources);
  * derived from the memory of the machine, which differs a little among machines of one kind. */
 bool resources_is_lower(uint64_t limit, uint64_t other);
 
+/* Returns "was 400 MiB and is 1.2 GiB now", or NULL if `copy` has about the same limits of memory
+ * as `source`. The caller frees it. */
+char *resources_find_other_memory_limit(const json_t *source, const json_t *copy);
+
 /* Notes "fewer-processors", "limits-looser" and "limits-tighter". */
 void resources_compare(const json_t *source, const json_t *copy, struct reporter *reporter);

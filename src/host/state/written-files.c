@@ -17,11 +17,11 @@
 
 #include "base/basic/cleanup.h"
 #include "base/basic/clock.h"
-#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/text-list.h"
 #include "base/basic/text.h"
 #include "base/proc/process.h"
+#include "host/state/exemptions.h"
 #include "host/state/file-identity.h"
 #include "host/state/kinds.h"
 
@@ -84,8 +84,8 @@ static bool is_start_directory(pid_t pid, const char *link, pid_t first)
 /* Logs, pid files and caches change with each run, and no program relies on their contents. */
 static bool is_ignored_name(const char *name)
 {
-    return name[0] == '.' || text_equal(name, "__pycache__") || file_is_log(name) ||
-           file_is_of_machine(name) || text_ends_with(name, ".tmp") ||
+    return name[0] == '.' || text_equal(name, "__pycache__") || exemption_find(EXEMPT_LOG, name) ||
+           exemption_find(EXEMPT_PID_FILE, name) || text_ends_with(name, ".tmp") ||
            text_ends_with(name, ".lock");
 }
 

@@ -7,6 +7,7 @@
 #include "host/engine/hub-port.h"
 #include "host/state/file-identity.h"
 #include "operations/capture/container.h"
+#include "operations/capture/large-reads.h"
 #include "operations/capture/preflight.h"
 #include "operations/capture/services.h"
 #include "operations/capture/start-check.h"
@@ -121,6 +122,8 @@ int capture_check_source(struct capture *capture, struct error *error)
         r = capture_check_own_files(capture, error);
     if (r == 0)
         r = capture_models_open(capture, error);
+    if (r == 0)
+        r = capture_complete_large_reads(capture, error);
     if (r == 0)
         r = capture_start_record_check(capture, error);
     if (r == 0)

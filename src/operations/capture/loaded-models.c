@@ -6,6 +6,7 @@
 #include "base/basic/text.h"
 #include "data/model/lookup.h"
 #include "data/model/record.h"
+#include "host/compare/compare.h"
 #include "operations/capture/model-age.h"
 #include "operations/capture/model-choice.h"
 #include "operations/capture/steps.h"
@@ -100,12 +101,27 @@ static void exempt_recorded_files(struct capture *capture, int root,
         capture_reads_exempt(&capture->reads, root, listing->files[i].fd);
 }
 
+/* Returns a new array. A stamp has to be older than the fingerprint that it stands for. */
+static json_t *list_model_stamps(const struct model_listing *listing)
+{
+    json_t *stamps = json_array();
+
+    for (size_t i = 0; i < listing->count; i++) {
+        CLEANUP(free_ptr) char *path = model_listing_path(listing, &listing->files[i]);
+        json_t *stamp = file_describe_stamp(listing->files[i].fd, path);
+
+        (void)json_array_append_new(stamps, stamp ? stamp : json_null());
+    }
+    return stamps;
+}
+
 static void record_listing(struct capture *capture, int root, const struct model_listing *listing,
                            const char *revision, const struct engine_start *start)
 {
     enum model_file_origin origins[LISTED_FILES_MAXIMUM];
     CLEANUP(error_done) struct error failure = ERROR_INIT;
     struct capture_models *models = &capture->models;
+    json_auto_t *stamps = list_model_stamps(listing);
     json_t *record = NULL;
 
     if (json_array_size(models->records) == MODEL_RECORDS_MAXIMUM) {
@@ -117,6 +133,10 @@ static void record_listing(struct capture *capture, int root, const struct model
         capture_note_unchecked_model(capture, failure.message);
     if (!record)
         return;
+    for (size_t i = 0; i < listing->count; i++)
+        if (json_is_string(json_array_get(stamps, i)))
+            (void)json_object_set(json_array_get(json_object_get(record, "files"), i), "stamp",
+                                  json_array_get(stamps, i));
     exempt_recorded_files(capture, root, listing);
     models->records = models->records ? models->records : json_array();
     (void)json_array_append_once(models->records, record);

@@ -29,9 +29,7 @@ enum { LARGE_BYTES = 1 << 20 };
 
 #define PATHS_TOO_LONG "The paths that the workload has used are too long for a snapshot"
 
-/* Whether a restore is refused if a file differs. An engine is expected to be what a cold start
- * would be, and any other program to continue where it was. */
-static bool are_reads_binding(const struct capture *capture)
+bool capture_reads_are_binding(const struct capture *capture)
 {
     return capture->request->reads || hooks_are_chosen(&capture->request->hooks);
 }
@@ -59,7 +57,7 @@ static int ask_source_recorder(struct capture *capture, json_t **ret_record)
 static void note_missing_record(struct capture *capture, char *problem)
 {
     capture->reads.problem = problem;
-    if (!capture->before_hooks && are_reads_binding(capture) &&
+    if (!capture->before_hooks && capture_reads_are_binding(capture) &&
         !capture_start_record_is_required(capture))
         reporter_notef(
             capture->request->reporter,
@@ -250,35 +248,49 @@ static json_t *describe_counted_files(const struct capture *capture)
         if (!fingerprint_exists(entry) || json_object_get(entry, "exempt") ||
             own_files_contain(capture->created.own.saved, real))
             continue;
-        if (json_is_true(json_object_get(entry, "changed")) && are_reads_binding(capture))
+        if (json_is_true(json_object_get(entry, "changed")) && capture_reads_are_binding(capture))
             similar_notes_add(&changed, READ_FILE_CHANGED_NOTE, path);
         (void)json_object_del(entry, "changed");
+        if (!capture_reads_are_binding(capture)) /* so it has no hash of the whole file */
+            (void)json_object_del(entry, "timed");
         (void)json_array_append(list, entry);
     }
     similar_notes_report(&changed, capture->request->reporter, "file-changed");
-    return json_build("{sb so}", "binding", (int)are_reads_binding(capture), "files", list);
+    return json_build("{s{sb so}}", READ_FILES_NAME, "binding",
+                      (int)capture_reads_are_binding(capture), "files", list);
+}
+
+static int save_read_document(struct capture *capture, const char *name, const json_t *document,
+                              struct error *error)
+{
+    CLEANUP(free_ptr) char *text = json_dumps(document, JSON_COMPACT);
+    CLEANUP(close_fd) int fd = -1;
+    int r;
+
+    if (text && !read_files_fit(text, strlen(text)))
+        return error_set(error, "reads-unknown", 0, PATHS_TOO_LONG);
+    fd = file_open_beneath(snapshot_writer_directory(capture->snapshot.writer), name,
+                           O_WRONLY | O_CREAT | O_EXCL, 0600);
+    r = fd < 0 ? fd : !text ? -ENOMEM : file_write_all(fd, text, strlen(text));
+    return r < 0 ? error_set(error, r == -ENOSPC ? "disk-full" : "snapshot-write", r,
+                             "Can't write %s", name)
+                 : 0;
 }
 
 int capture_reads_save(struct capture *capture, struct error *error)
 {
-    CLEANUP(free_ptr) char *text = NULL;
-    json_auto_t *document = NULL;
-    CLEANUP(close_fd) int fd = -1;
-    int r;
+    json_auto_t *documents = NULL;
+    int r = 0;
 
     if (!capture->reads.files)
         return 0;
-    document = capture->reads.start ? capture_start_record_describe(capture)
-                                    : describe_counted_files(capture);
-    text = json_dumps(document, JSON_COMPACT);
-    if (text && !read_files_fit(text, strlen(text)))
-        return error_set(error, "reads-unknown", 0, PATHS_TOO_LONG);
-    fd = file_open_beneath(snapshot_writer_directory(capture->snapshot.writer), READ_FILES_NAME,
-                           O_WRONLY | O_CREAT | O_EXCL, 0600);
-    r = fd < 0 ? fd : !text ? -ENOMEM : file_write_all(fd, text, strlen(text));
-    return r < 0 ? error_set(error, r == -ENOSPC ? "disk-full" : "snapshot-write", r,
-                             "Can't write " READ_FILES_NAME)
-                 : 0;
+    documents = capture->reads.start ? capture_start_record_describe(capture)
+                                     : describe_counted_files(capture);
+    for (void *at = json_object_iter(documents); r == 0 && at;
+         at = json_object_iter_next(documents, at))
+        r = save_read_document(capture, json_object_iter_key(at), json_object_iter_value(at),
+                               error);
+    return r;
 }
 
 void capture_reads_done(struct capture_reads *reads)

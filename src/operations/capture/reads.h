@@ -32,6 +32,10 @@ enum read_history {
     HISTORY_CHANGED, /* since it was read */
 };
 
+/* Whether a restore is refused if a file differs. An engine is expected to be what a cold start
+ * would be, and any other program to continue where it was. */
+bool capture_reads_are_binding(const struct capture *capture);
+
 /* Gets the record, and finds the files that have changed since they were read. Errors: those of
  * helper_run(). */
 int capture_reads_take(struct capture *capture, const struct file_opener *opener,

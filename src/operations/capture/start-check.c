@@ -94,7 +94,8 @@ static int keep_decisive_entries(const struct capture *capture, json_t *document
     return 0;
 }
 
-/* A restore compares an open file in any case, so that allowing its difference would not help. */
+/* A restore compares an open file in any case, so that allowing its difference would not help. But
+ * a log may grow. */
 static int refuse_unmatchable(const struct capture *capture, const json_t *document,
                               const struct read_findings *findings, struct error *error)
 {
@@ -111,7 +112,7 @@ static int refuse_unmatchable(const struct capture *capture, const json_t *docum
 
             if (findings->differences[row++] == DIFFERENCE_NONE)
                 continue;
-            if (facts & FACT_OWN && facts & FACT_OPEN && !open)
+            if (facts & FACT_OWN && facts & FACT_OPEN && !(facts & FACT_APPENDED) && !open)
                 open = read_file_real_path(entry);
             are_all_first &= !(facts & FACT_OWN) || facts & FACT_MISSED;
         }

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/basic/file-kinds.h"
 #include "base/basic/file.h"
 #include "base/basic/installation.h"
 #include "base/basic/json-build.h"
@@ -18,6 +17,7 @@
 #include "host/criu/images/images.h"
 #include "host/files/path.h"
 #include "host/reads/rules.h"
+#include "host/state/exemptions.h"
 #include "host/state/file-uses.h"
 #include "host/state/kept-files.h"
 #include "host/workload/own-files.h"
@@ -190,8 +190,8 @@ static void require_folders_of_others(struct capture *capture, int root)
     (void)json_object_set_new(capture->reads.start, "folders", created);
 }
 
-/* An engine like vLLM keeps no state in the files that it writes, and needs a token only for its
- * download. It lists its working directory only because Python looks for modules there. */
+/* An engine like vLLM keeps no state in the files that it only writes. If Python lists its working
+ * directory, that is to look for modules there. */
 void capture_start_record_prepare(struct capture *capture, int root, json_t *uses)
 {
     struct capture_reads *reads = &capture->reads;
@@ -206,19 +206,19 @@ void capture_start_record_prepare(struct capture *capture, int root, json_t *use
     is_engine = profile_is_of_stateless_engine(profile);
     add_exempt_patterns(capture, root, profile, directory);
     require_folders_of_others(capture, root);
-    if (is_engine)
+    if (is_engine && !entry_has(json_object_get(reads->paths, directory), "searched"))
         entry_set(json_object_get(reads->paths, directory), "modules");
-    else
+    if (!is_engine)
         reads->databases = databases_find_open(uses, root);
     add_facts_of_checkpoint(capture, root, reads->files, uses, is_engine ? FACT_OF_ENGINE : 0);
     add_facts_of_checkpoint(capture, root, reads->paths, uses, is_engine ? FACT_OF_ENGINE : 0);
 }
 
-static unsigned find_last_facts(const struct capture *capture, const json_t *entry,
-                                const char *real)
+unsigned capture_start_record_last_facts(const struct capture *capture, const json_t *entry,
+                                         const char *real)
 {
     return capture_start_record_facts(entry) |
-           (own_files_contain(capture->created.own.saved, real) ? FACT_ELSEWHERE : 0);
+           (own_files_contain(capture->created.own.saved, real) ? FACT_IN_SNAPSHOT : 0);
 }
 
 /* Adds the folders above those own files that may be missing. A restore does not create the folder
@@ -231,12 +231,12 @@ static void collect_optional_folders(const struct capture *capture, json_t *entr
 
     json_object_foreach(entries, real, entry)
     {
-        const unsigned facts = find_last_facts(capture, entry, real);
+        const unsigned facts = capture_start_record_last_facts(capture, entry, real);
         struct path_rule rule;
 
-        if (!(facts & FACT_OWN) ||
-            ((file_is_log(real) || facts & FACT_APPENDED) &&
-             !(facts & (FACT_OPEN | FACT_ELSEWHERE | FACT_ALLOWED | FACT_OF_ENGINE))))
+        if (!(facts & FACT_OWN) || ((exemption_find(EXEMPT_LOG, real) || facts & FACT_APPENDED) &&
+                                    !(facts & (FACT_OPEN | FACT_ELSEWHERE | FACT_IN_SNAPSHOT |
+                                               FACT_ALLOWED | FACT_OF_ENGINE))))
             continue;
         rule = path_rule_choose(real, facts);
         if (rule.demand != DEMAND_NOTHING && !rule.may_be_missing)
@@ -247,6 +247,18 @@ static void collect_optional_folders(const struct capture *capture, json_t *entr
     }
 }
 
+static void add_excuse(json_t *excuses, const char *real, struct path_rule rule, bool is_compared)
+{
+    CLEANUP(free_ptr)
+    char *reason = rule.program ? text_format("%s, for %s", rule.reason, rule.program)
+                                : text_copy(rule.reason);
+    json_t *kind = json_object_get(excuses, is_compared ? "optional" : "ignored");
+
+    if (!entry_has(kind, reason))
+        (void)json_object_set_new(kind, reason, json_array());
+    (void)json_array_append_new(json_object_get(kind, reason), json_build_name(real));
+}
+
 static void add_chosen_entries(const struct capture *capture, json_t *entries,
                                const json_t *optional, const json_t *document)
 {
@@ -255,10 +267,13 @@ static void add_chosen_entries(const struct capture *capture, json_t *entries,
 
     json_object_foreach(entries, real, entry)
     {
-        const unsigned facts = find_last_facts(capture, entry, real) |
+        const unsigned facts = capture_start_record_last_facts(capture, entry, real) |
                                (entry_has(optional, real) ? FACT_ABOVE_OPTIONAL : 0);
-        json_t *chosen = path_rule_apply(entry, real, facts);
+        const struct path_rule rule = path_rule_choose(real, facts);
+        json_t *chosen = path_rule_apply(entry, real, facts, rule);
 
+        if (rule.reason && (chosen || rule.demand == DEMAND_NOTHING))
+            add_excuse(json_object_get(document, "excuses"), real, rule, chosen != NULL);
         (void)json_object_set(chosen, "database", json_object_get(capture->reads.databases, real));
         if (chosen)
             (void)json_array_append_new(
@@ -270,7 +285,8 @@ json_t *capture_start_record_choose(const struct capture *capture)
 {
     const struct capture_reads *reads = &capture->reads;
     json_t *exempt = json_copy(json_object_get(reads->start, "caches"));
-    json_t *document = json_build("{s[] s[] so}", "files", "paths", "exempt", exempt);
+    json_t *document = json_build("{s[] s[] so s{s{} s{}}}", "files", "paths", "exempt", exempt,
+                                  "excuses", "ignored", "optional");
     json_auto_t *optional = json_object();
 
     (void)json_array_extend(exempt, reads->patterns);
@@ -296,8 +312,8 @@ static const json_t *find_compared_path(const struct capture *capture, const cha
 {
     const json_t *entry = json_object_get(capture->reads.paths, real);
 
-    return entry && path_rule_choose(real, find_last_facts(capture, entry, real)).demand !=
-                        DEMAND_NOTHING
+    return entry && path_rule_choose(real, capture_start_record_last_facts(capture, entry, real))
+                            .demand != DEMAND_NOTHING
                ? entry
                : NULL;
 }
@@ -342,17 +358,22 @@ static bool may_be_brought_back(const struct capture *capture, const json_t *ent
 {
     const struct capture_container *container = capture->source.container;
     const unsigned facts = capture_start_record_facts(entry);
-    CLEANUP(free_ptr) char *real = facts & FACT_OPEN ? read_file_real_path(entry) : NULL;
+    CLEANUP(free_ptr)
+    char *real =
+        facts & FACT_OPEN && !(facts & FACT_IN_SNAPSHOT) ? read_file_real_path(entry) : NULL;
 
     return real && (facts & FACT_OWN ||
                     kept_file_limit(real, container ? &container->view.mounts : NULL, false) > 0);
 }
 
-/* Returns whether a restore may bring one of them back. */
-static bool finish_entries(const struct capture *capture, const json_t *list,
-                           struct similar_notes *changed)
+/* Moves the entries of the workload's temporary files to the list of that `name` in `first`.
+ * Returns whether a restore may bring one of the others back. */
+static bool finish_entries(const struct capture *capture, json_t *document, json_t *first,
+                           const char *name, struct similar_notes *changed)
 {
     static const char *const private_members[] = {"changed", "differs", "facts", "rewritten"};
+    const json_t *list = json_object_get(document, name);
+    json_t *others = json_array();
     bool has_open = false;
 
     for (size_t i = 0; i < json_array_size(list); i++) {
@@ -362,11 +383,16 @@ static bool finish_entries(const struct capture *capture, const json_t *list,
             json_is_true(json_object_get(entry, "changed")) ? read_file_real_path(entry) : NULL;
 
         has_open |= may_be_brought_back(capture, entry);
+        (void)json_array_append(capture_start_record_facts(entry) & FACT_IN_SNAPSHOT
+                                    ? json_object_get(first, name)
+                                    : others,
+                                entry);
         if (real)
             similar_notes_add(changed, READ_FILE_CHANGED_NOTE, real);
         for (size_t k = 0; k < sizeof private_members / sizeof *private_members; k++)
             (void)json_object_del(entry, private_members[k]);
     }
+    (void)json_object_set_new(document, name, others);
     return has_open;
 }
 
@@ -378,6 +404,8 @@ static json_t *describe_start_member(const struct capture_reads *reads, bool has
 
     for (void *at = json_object_iter(asked); at; at = json_object_iter_next(asked, at))
         (void)json_array_append_new(services, json_string(json_object_iter_key(at)));
+    if (json_is_true(json_object_get(reads->start, "memory_limit")))
+        entry_set(member, "memory_limit");
     if (json_array_size(services) > 0)
         (void)json_object_set(member, "services", services);
     return member;
@@ -387,15 +415,24 @@ json_t *capture_start_record_describe(struct capture *capture)
 {
     const struct capture_reads *reads = &capture->reads;
     json_t *document = capture_start_record_choose(capture);
+    json_t *first = json_build("{sb s[] s[] sO}", "binding", 1, "files", "paths", "exempt",
+                               json_object_get(document, "exempt"));
+    json_t *documents = json_build("{so sO}", READ_FILES_NAME, document, READ_EXCUSES_NAME,
+                                   json_object_get(document, "excuses"));
     struct similar_notes changed = {0};
     bool has_open = reads->meets_ghosts;
 
-    has_open |= finish_entries(capture, json_object_get(document, "files"), &changed);
-    has_open |= finish_entries(capture, json_object_get(document, "paths"), &changed);
+    has_open |= finish_entries(capture, document, first, "files", &changed);
+    has_open |= finish_entries(capture, document, first, "paths", &changed);
     similar_notes_report(&changed, capture->request->reporter, "file-changed");
     (void)json_object_set_new(capture->extra_state.members, START_RECORD_MEMBER,
                               describe_start_member(reads, has_open));
+    (void)json_object_del(document, "excuses");
     entry_set(document, "binding");
     (void)json_object_set(document, "machine", json_object_get(reads->start, "machine"));
-    return document;
+    if (json_array_size(json_object_get(first, "files")) > 0 ||
+        json_array_size(json_object_get(first, "paths")) > 0)
+        (void)json_object_set(documents, READ_FIRST_NAME, first);
+    json_decref(first);
+    return documents;
 }

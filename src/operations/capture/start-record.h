@@ -11,12 +11,15 @@ struct capture;
  * the open "/" of the workload, and `uses` is from file_uses_read(). */
 void capture_start_record_prepare(struct capture *capture, int root, json_t *uses);
 
-/* Returns a new object with the lists "files", "paths" and "exempt" of READ_FILES_NAME. Its entries
- * also have the members "facts", "differs" and "rewritten", which no snapshot has. */
+/* Returns a new object with the lists "files", "paths" and "exempt" of READ_FILES_NAME, and
+ * "excuses" for READ_EXCUSES_NAME. Its entries also have the members "facts", "differs" and
+ * "rewritten", which no snapshot has. */
 json_t *capture_start_record_choose(const struct capture *capture);
 
-/* Returns enum path_fact (host/reads/rules.h). */
+/* These return enum path_fact (host/reads/rules.h). The second adds FACT_IN_SNAPSHOT. */
 unsigned capture_start_record_facts(const json_t *entry);
+unsigned capture_start_record_last_facts(const struct capture *capture, const json_t *entry,
+                                         const char *real);
 
 /* Whether a mapped file has to be on the target, where a cold start would need it, too. Then the
  * snapshot must not bring it back. */
@@ -26,5 +29,6 @@ bool capture_start_record_needs_library(const struct capture *capture, const cha
  * the record. */
 void capture_start_record_note_ghosts(struct capture *capture, int root);
 
-/* Returns the new contents of READ_FILES_NAME, and adds START_RECORD_MEMBER to the manifest. */
+/* Returns a new object with the contents of READ_FILES_NAME and its siblings by their names, and
+ * adds START_RECORD_MEMBER to the manifest. */
 json_t *capture_start_record_describe(struct capture *capture);

@@ -15,7 +15,8 @@ struct restore_reads {
     struct read_findings *findings; /* shared with it */
 };
 
-/* If the restore could bring a file of a complete record back, this waits for the comparison.
+/* Compares the workload's temporary files and its memory limit at once. If the restore could bring
+ * another file of a complete record back, this waits for the whole comparison.
  * Errors: "snapshot-read", "reads-unknown", and those of restore_reads_finish(). */
 int restore_reads_start(struct restore *restore, const struct file_opener *opener,
                         struct error *error);

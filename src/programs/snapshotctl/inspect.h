@@ -2,6 +2,7 @@
 /* Describes a snapshot for people. */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdio.h>
 
@@ -22,6 +23,12 @@ void inspect_text(FILE *stream, const struct inspection *inspection, bool verbos
 
 /* As one HTML page that works offline and contains no scripts. */
 void inspect_page(FILE *stream, const struct inspection *inspection);
+
+/* Returns the object of `inspect --reads --json`. Errors: "reads-unknown", and those of reading a
+ * file of the snapshot. */
+int inspect_reads_describe(const struct snapshot *snapshot, json_t **ret_record,
+                           struct error *error);
+void inspect_reads_print(FILE *stream, const json_t *record);
 
 struct manifest;
 struct manifest_file;

@@ -104,14 +104,36 @@ static void print_manifest(const struct inspection *inspection)
     print_json_object(stdout, manifest);
 }
 
+static int print_reads(const struct invocation *invocation, struct error *error)
+{
+    CLEANUP(free_store) struct store *store = NULL;
+    CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
+    json_auto_t *record = NULL;
+    int r;
+
+    if (option_text(invocation, "html"))
+        return error_set(error, "usage", 0, "Give either --reads or --html");
+    r = invocation_open_snapshot(invocation, SNAPSHOT_VERIFY, &store, &snapshot, error);
+    if (r == 0)
+        r = inspect_reads_describe(snapshot, &record, error);
+    if (r == 0 && invocation->json)
+        print_json_object(stdout, STEAL_PTR(record));
+    else if (r == 0)
+        inspect_reads_print(stdout, record);
+    return r;
+}
+
 int command_inspect(const struct invocation *invocation, struct error *error)
 {
     CLEANUP(free_store) struct store *store = NULL;
     CLEANUP(free_snapshot) struct snapshot *snapshot = NULL;
     const char *page = option_text(invocation, "html");
     struct inspection inspection = {.problem = ERROR_INIT};
-    int r = invocation_open_snapshot(invocation, SNAPSHOT_DESCRIBE, &store, &snapshot, error);
+    int r;
 
+    if (option_flag(invocation, "reads"))
+        return print_reads(invocation, error);
+    r = invocation_open_snapshot(invocation, SNAPSHOT_DESCRIBE, &store, &snapshot, error);
     if (r < 0)
         return r;
     inspection.snapshot = snapshot;

@@ -42,6 +42,11 @@ static const struct option_definition inspect_options[] = {
              "their values), how to restore, the processes, the sizes, the duration of each phase, "
              "and all files. It works offline and contains no scripts.",
      .example = "snapshotctl inspect llama --html llama.html"},
+    {.name = "reads",
+     .help = "List the paths that the start has used, and what a restore expects of each",
+     .more = "A line has what is expected, why, and the path. Use it to find out whether a change "
+             "of a file would give a cold start. With --json, prints them as \"paths\".",
+     .example = "snapshotctl inspect llama --reads"},
     END_OF_OPTIONS,
 };
 

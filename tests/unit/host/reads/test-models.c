@@ -9,6 +9,7 @@
 
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/basic/file.h"
@@ -21,7 +22,7 @@
 #define INDEX "model.safetensors.index.json"
 #define BASE "config.json=c model.safetensors=w "
 
-enum { TENSORS = 300, TENSOR = 1 << 20 };
+enum { TENSORS = 1500, TENSOR = 64 << 10 };
 
 static char *top;
 static struct file_opener opener = {.root = -1, .user_namespace = -1};
@@ -168,7 +169,7 @@ static void each_tensor_of_a_large_file_is_sampled(void **state)
     lay_out("");
     fd = make_sparse_model("a.safetensors", &start);
     records = record_path("/");
-    for (size_t i = 0; i < TENSORS; i += 23) {
+    for (size_t i = TENSORS - 1; i < TENSORS; i -= 97) {
         memset(trained, 1, TENSOR);
         assert_int_equal(file_write_at(fd, trained, TENSOR, start + i * TENSOR), 0);
         expect_changes(records, "/a.safetensors has other contents", "a tensor");
@@ -180,19 +181,41 @@ static void each_tensor_of_a_large_file_is_sampled(void **state)
     expect_changes(records, "/a.safetensors has other contents", "the header");
 }
 
-static void the_end_of_an_archive_is_sampled(void **state)
+/* The end of a ZIP archive with a directory of 100,000 bytes, whose first entry has a checksum. */
+static void the_directory_of_an_archive_is_sampled(void **state)
 {
-    const off_t bytes = (off_t)TENSORS * TENSOR;
+    enum { BYTES = TENSORS * TENSOR, END = BYTES - 22, DIRECTORY = END - 100000 };
     CLEANUP(close_fd) int fd = -1;
     json_auto_t *records = NULL;
+    const json_t *entry;
 
     (void)state;
     lay_out("a.bin=PK");
     fd = openat(opener.root, "a.bin", O_RDWR | O_CLOEXEC);
-    assert_int_equal(ftruncate(fd, bytes), 0);
+    assert_int_equal(ftruncate(fd, BYTES), 0);
+    assert_int_equal(file_write_at(fd, "PK\1\2............sum!", 20, DIRECTORY), 0);
+    assert_int_equal(file_write_at(fd, "PK\5\6........\xa0\x86\1", 15, END), 0);
     records = record_path("/");
-    assert_int_equal(file_write_at(fd, "c", 1, (uint64_t)bytes - 30000), 0);
+    entry = json_array_get(json_object_get(json_array_get(records, 0), "files"), 0);
+    assert_null(json_object_get(entry, "whole"));
+    assert_int_equal(file_write_at(fd, "c", 1, DIRECTORY + 17), 0);
     expect_changes(records, "/a.bin has other contents", "a checksum");
+}
+
+static void weights_of_another_form_are_hashed_whole(void **state)
+{
+    CLEANUP(close_fd) int fd = -1;
+    json_auto_t *records = NULL;
+
+    (void)state;
+    lay_out("a.bin=pickle");
+    fd = openat(opener.root, "a.bin", O_RDWR | O_CLOEXEC);
+    assert_int_equal(ftruncate(fd, (off_t)TENSORS * TENSOR), 0);
+    records = record_path("/");
+    assert_int_equal(futimens(fd, (struct timespec[]){{.tv_sec = 9}, {.tv_sec = 9}}), 0);
+    expect_changes(records, "", "another time");
+    assert_int_equal(file_write_at(fd, "c", 1, 9999), 0);
+    expect_changes(records, "/a.bin has other contents", "a byte");
 }
 
 static void a_forged_record_is_refused(void **state)
@@ -225,7 +248,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_what_an_engine_reads_counts),
         cmocka_unit_test(each_tensor_of_a_large_file_is_sampled),
-        cmocka_unit_test(the_end_of_an_archive_is_sampled),
+        cmocka_unit_test(the_directory_of_an_archive_is_sampled),
+        cmocka_unit_test(weights_of_another_form_are_hashed_whole),
         cmocka_unit_test(a_forged_record_is_refused),
     };
 

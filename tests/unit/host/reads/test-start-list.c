@@ -18,7 +18,6 @@
 #include "base/basic/json-build.h"
 #include "base/basic/text.h"
 #include "host/compare/compare.h"
-#include "host/compare/machine-names.h"
 #include "host/compare/read-list.h"
 #include "host/reads/rules.h"
 #include "host/reads/start-record.h"
@@ -127,7 +126,8 @@ static json_t *choose_entries(const struct scene *scene, const char *name)
         CLEANUP(free_ptr) char *path = read_file_real_path(entry);
         const unsigned facts = (unsigned)json_integer_value(json_object_get(entry, "facts"));
 
-        (void)json_array_append_new(chosen, path_rule_apply(entry, path, facts));
+        (void)json_array_append_new(
+            chosen, path_rule_apply(entry, path, facts, path_rule_choose(path, facts)));
     }
     return chosen;
 }
@@ -308,6 +308,8 @@ static void an_installed_file_that_was_only_looked_at_has_only_to_exist(void **s
                                         PACKAGE "/imported.py"};
     struct scene *scene = *state;
 
+    put(scene, PACKAGE "-1.dist-info/RECORD");
+    start_reads(scene, PACKAGE "-1.dist-info/RECORD");
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         put(scene, files[i]);
         start_looks_at(scene, files[i]);
@@ -324,10 +326,23 @@ static void an_installed_file_that_was_only_looked_at_has_only_to_exist(void **s
     expect_difference(scene, PACKAGE "/imported.py has changed");
 }
 
+static void without_an_inventory_an_installed_file_has_its_size(void **state)
+{
+    struct scene *scene = *state;
+
+    put(scene, PACKAGE "/table");
+    start_looks_at(scene, PACKAGE "/table");
+    expect_difference(scene, "");
+    put(scene, PACKAGE "/table");
+    expect_difference(scene, PACKAGE "/table has changed");
+}
+
 static void with_a_prefix_for_bytecode_each_module_counts(void **state)
 {
     struct scene *scene = *state;
 
+    put(scene, PACKAGE "-1.dist-info/RECORD");
+    start_reads(scene, PACKAGE "-1.dist-info/RECORD");
     put(scene, PACKAGE "/imported.py");
     start_looks_at(scene, PACKAGE "/imported.py");
     lookups_note_bytecode(&scene->record->lookups, "/",
@@ -473,6 +488,36 @@ static void a_name_that_is_newer_than_the_listing_is_new(void **state)
     expect_difference(scene, "/plugins/late is new");
 }
 
+static void a_file_server_has_late_names_too(void **state)
+{
+    static char type[] = "nfs4";
+    struct scene *scene = *state;
+    struct mount server = *scene->mounts.mounts;
+
+    server.type = type;
+    scene->mounts.mounts = &server;
+    put(scene, "/plugins/late");
+    start_has_listed_earlier(scene, "/plugins");
+    expect_difference(scene, "/plugins/late is new");
+}
+
+static void a_mounted_bucket_has_only_late_files(void **state)
+{
+    static char type[] = "fuse.gcsfuse";
+    struct scene *scene = *state;
+    struct mount bucket = *scene->mounts.mounts;
+
+    bucket.type = type;
+    scene->mounts.mounts = &bucket;
+    put(scene, "/models/folder/");
+    put(scene, "/plugins/late");
+    start_has_listed_earlier(scene, "/models");
+    start_has_listed_earlier(scene, "/plugins");
+    expect_difference(scene, "/plugins/late is new");
+    drop(scene, "/plugins/late");
+    expect_difference(scene, "");
+}
+
 static void a_folder_that_an_overlay_has_copied_is_not_new(void **state)
 {
     struct scene *scene = *state;
@@ -616,43 +661,6 @@ static void a_log_may_grow_but_not_be_a_later_one(void **state)
     expect_findings(scene, document, "/app.log has been rotated");
 }
 
-static void a_name_of_the_machine_counts_as_a_whole_word(void **state)
-{
-    json_auto_t *names = json_build("{sb sb}", "gpu-a", 1, "192.0.2.1", 1), *uses = json_array();
-    CLEANUP(error_done) struct error error = ERROR_INIT;
-
-    (void)state;
-    machine_names_search(names, "/srv/gpu-a2/xgpu-a/192.0.2.10", "a path", uses);
-    assert_int_equal(machine_names_check(uses, 0, &error), 0);
-    machine_names_search(names, "--announce=192.0.2.1:80", "an argument", uses);
-    machine_names_search(names, "/srv/hosts/GPU-A.json", "a path", uses);
-    machine_names_search(names, "/srv/hosts/gpu-a.yaml", "a second path", uses);
-    assert_int_equal(json_array_size(uses), 2);
-    assert_int_equal(json_array_remove(uses, 0), 0);
-    assert_true(machine_names_check(uses, 0, &error) < 0);
-    assert_non_null(strstr(error.message, "gpu-a in a path"));
-}
-
-static int load_list_with_values(size_t count)
-{
-    CLEANUP(close_fd) int fd = memfd_create("list", MFD_CLOEXEC);
-    CLEANUP(free_ptr) char *values = allocate(2 * count + 1), *text = NULL;
-    json_auto_t *document = NULL;
-
-    for (size_t i = 0; i < 2 * count; i++)
-        values[i] = i % 2 ? ',' : '0';
-    text = text_format("{\"files\": [], \"other\": [%s0]}", values);
-    assert_int_equal(file_write_all(fd, text, strlen(text)), 0);
-    return read_files_load(fd, &document, NULL);
-}
-
-static void a_list_with_too_many_values_is_not_parsed(void **state)
-{
-    (void)state;
-    assert_int_equal(load_list_with_values(1000), 0);
-    assert_int_equal(load_list_with_values(9 << 20), -EBADMSG);
-}
-
 #define SCENE_TEST(name) cmocka_unit_test_setup_teardown(name, make_scene, remove_scene)
 
 int main(void)
@@ -667,6 +675,7 @@ int main(void)
         SCENE_TEST(a_temporary_folder_that_the_start_would_create_may_be_missing),
         SCENE_TEST(the_names_of_a_restore_dont_count),
         SCENE_TEST(an_installed_file_that_was_only_looked_at_has_only_to_exist),
+        SCENE_TEST(without_an_inventory_an_installed_file_has_its_size),
         SCENE_TEST(with_a_prefix_for_bytecode_each_module_counts),
         SCENE_TEST(all_differences_are_named_once),
         SCENE_TEST(a_cache_may_lack_files_but_have_no_others),
@@ -674,6 +683,8 @@ int main(void)
         SCENE_TEST(the_source_of_a_hard_link_is_read),
         SCENE_TEST(a_link_that_is_gone_again_still_leads_to_what_was_read),
         SCENE_TEST(a_name_that_is_newer_than_the_listing_is_new),
+        SCENE_TEST(a_file_server_has_late_names_too),
+        SCENE_TEST(a_mounted_bucket_has_only_late_files),
         SCENE_TEST(a_folder_that_an_overlay_has_copied_is_not_new),
         SCENE_TEST(only_the_start_may_remove_a_name_before_the_listing_is_recorded),
         SCENE_TEST(a_record_without_its_beginning_is_incomplete),
@@ -681,8 +692,6 @@ int main(void)
         SCENE_TEST(after_ldconfig_the_whole_cache_counts),
         SCENE_TEST(a_folder_of_a_cache_is_needed_if_it_is_for_later),
         SCENE_TEST(a_log_may_grow_but_not_be_a_later_one),
-        cmocka_unit_test(a_name_of_the_machine_counts_as_a_whole_word),
-        cmocka_unit_test(a_list_with_too_many_values_is_not_parsed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -264,9 +264,7 @@ static void make_32_bit_call(void)
     long number = 20; /* getpid(2) */
 
     (void)signal(SIGSEGV, SIG_DFL);
-#ifdef __x86_64__
     __asm__ volatile("int $0x80" : "+a"(number) : : "r8", "r9", "r10", "r11");
-#endif
     MUST(number == getpid());
 }
 
