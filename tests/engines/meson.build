@@ -28,6 +28,7 @@ suites += {
   'engines/cuda-builds': {'long': true, 'slow': true},
   'engines/differential': {'long': true, 'slow': true},
   'engines/doctor-report': {},
+  'engines/exemptions': {'long': true},
   'engines/guides': {'long': true},
   'engines/health': {'long': true},
   'engines/hooks': {'long': true, 'also': 'sanitized'},
