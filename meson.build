@@ -1,4 +1,4 @@
-project('stasis', 'c', version: '0.7.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
+project('stasis', 'c', version: '0.8.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
   default_options: ['c_std=c17', 'warning_level=2', 'optimization=2', 'debug=false',
                     'b_pie=true', 'prefix=/usr/local'])
 

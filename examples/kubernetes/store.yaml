@@ -8,7 +8,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: store
-      image: localhost/stasis-agent:0.7.0
+      image: localhost/stasis-agent:0.8.0
       command: ["sleep", "infinity"]
       env:
         - name: STASIS_STORE
