@@ -14,8 +14,8 @@ import product  # noqa: E402  (first: it makes the next to be found)
 import images  # noqa: E402
 import machine  # noqa: E402
 
-COMMIT = "5a6e6ebc"
-TAG = "0.6.0"  # what its chart asks for
+COMMIT = "df1e4bd0"
+TAG = "0.7.0"  # what its chart asks for
 Release = collections.namedtuple("Release", "chart snapshotctl")
 
 
