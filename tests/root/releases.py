@@ -1,38 +1,45 @@
 # SPDX-License-Identifier: Apache-2.0
 """Today's programs open the records and snapshots of each release: tests/fixtures/README.md."""
 import contextlib
+import ctypes
 import json
+import mmap
 import os
 import pathlib
 import re
 import shutil
 import signal
+import socket
 import sys
 import tarfile
 import time
 
 import pytest
+from fault_tools import rewrite_manifest
 from formats import MACHINE_LACKS, check, directory_in_snapshots  # noqa: F401 (a fixture)
 
-from harness import SOURCE, Skip, alive, contains, equal, program, read, stores
+from harness import SOURCE, Skip, alive, contains, equal, namespaces, program, read, stores, wait_until
 from harness.cloud_servers import Azurite
 from harness.plugin import needs_root
 from harness.snapshotctl import Snapshotctl, expect_gone
 
 FIXTURES = SOURCE / "tests/fixtures"
 sys.path.append(str(FIXTURES))
-from scene import CUDA_WORKLOAD, DIRECTORY, LARGE_FILE, ask_server, container, start_with_flag  # noqa: E402
+from scene import (CUDA_WORKLOAD, DIRECTORY, LARGE_FILE, LIBRARY, USED_OFFSET, ask_server, container,  # noqa: E402
+                   create_library, start_with_flag)
 
 pytestmark = needs_root
 ROOT = DIRECTORY / "root"
 # What a record has of processes that existed only on the machine of the release.
 IDENTITIES = ("keeper", "keeper_start", "root", "root_start", "main", "main_start", "pid", "start")
 WITHOUT_COMPLETE_RECORD = "2d716dc9"  # the flag of 0.5.0 has recorded only the files that were read
+WITHOUT_WORKING_SET = (WITHOUT_COMPLETE_RECORD, "5a6e6ebc")  # their records have no host names either
+LAST = "release-df1e4bd0"
 
 
-def archives(name, only="*", but=None):
+def archives(name, only="*", but=()):
     found = sorted(path for path in FIXTURES.glob(f"release-{only}/{name}.tar.xz")
-                   if path.parent.name != f"release-{but}")
+                   if path.parent.name.removeprefix("release-") not in but)
     assert found, name
     return pytest.mark.parametrize("archive", found, ids=lambda path: path.parent.name)
 
@@ -88,6 +95,7 @@ def restore(product, *arguments):
     return json.loads(done.stdout)
 
 
+@pytest.mark.long(but=["release-6ff8112", LAST])
 @archives("records")
 def test_ended_workloads(product, archive):
     # The one that was running has ended with its machine, and the snapshot of the saved one is deleted.
@@ -100,6 +108,7 @@ def test_ended_workloads(product, archive):
     contains(product.start("logs", "ended").stdout, "ok  0000")
 
 
+@pytest.mark.long(but=["release-6ff8112", LAST])
 @archives("records")
 def test_saved_workload(product, archive):
     # A restore takes its name.
@@ -109,6 +118,7 @@ def test_saved_workload(product, archive):
     equal(restore(product, "run", "--detach")["name"], "run")
 
 
+@pytest.mark.long(but=["release-6ff8112", LAST])
 @archives("records")
 def test_running_workload(product, archive, folder):
     # It has been running since before the upgrade.
@@ -150,7 +160,7 @@ def states_in_store(product):
     return [(one["id"], one["state"]) for one in product.call("list")["snapshots"]]
 
 
-@pytest.mark.long(but=["*release-ee01db5c", "*release-5a6e6ebc"])
+@pytest.mark.long(but=[f"*{LAST}"])
 @archives("stores")
 @pytest.mark.parametrize("server_type", [stores.Minio, stores.Registry], ids=["bucket", "registry"])
 def test_object_stores(product, archive, server_type, serve, folder):
@@ -185,12 +195,21 @@ def test_snapshot_in_parts(product, archive, serve):
     equal(store.tags(), [])
 
 
+def set_host_name(name):
+    """Only for this suite."""
+    namespaces.unshare(namespaces.HOST_NAME)
+    socket.sethostname(name)
+
+
 def unpack_flag(archive):
     """Returns the id of its snapshot. The histories are used today, or they would expire."""
     if len(os.sched_getaffinity(0)) < 2:
         raise Skip("the snapshot is for two processors")
     for history in unpack(archive).glob("root/.auto/*"):
         history.touch()
+    create_library()
+    # The name of make.py's machine is a word of DIRECTORY, so newer records ask for it.
+    set_host_name("another" if archive.parent.name.endswith(WITHOUT_WORKING_SET) else "fixture")
     return next(ROOT.glob("auto-*/versions/1")).parents[1].name
 
 
@@ -201,6 +220,7 @@ def skip_without_criu(line):
     return line
 
 
+@pytest.mark.long(but=["release-2d716dc9", LAST])
 @archives("flag")
 def test_snapshot_of_the_flag_restores_with_new_seeds(product, archive, own_network):
     name = unpack_flag(archive)
@@ -220,7 +240,8 @@ def test_snapshot_of_the_flag_restores_with_new_seeds(product, archive, own_netw
              f"{DIRECTORY}/settings has changed since the workload read it", "code: file-changed")
 
 
-@archives("flag", but=WITHOUT_COMPLETE_RECORD)
+@pytest.mark.long(but=[LAST])
+@archives("flag", but=[WITHOUT_COMPLETE_RECORD])
 def test_flag_compares_the_record_of_a_start(product, archive, own_network):
     name = unpack_flag(archive)
     with start_with_flag(product.program) as line:
@@ -233,6 +254,42 @@ def test_flag_compares_the_record_of_a_start(product, archive, own_network):
     (DIRECTORY / "plugins/second").touch()
     with start_with_flag(product.program) as line:
         contains(line, f"{DIRECTORY}/plugins/second is new [file-changed]", f"and saved {name}@2 ")
+
+
+@pytest.mark.long
+@archives("flag", but=WITHOUT_WORKING_SET)
+def test_flag_compares_the_host_name_in_a_record(product, archive, own_network):
+    name = unpack_flag(archive)
+    set_host_name("another")
+    with start_with_flag(product.program) as line:
+        contains(skip_without_criu(line), "host name or address fixture", "[file-changed]", f"and saved {name}@2 ")
+
+
+def is_used_page_cached():
+    state = ctypes.c_ubyte()
+    with (LIBRARY.open("rb") as file,
+          mmap.mmap(file.fileno(), mmap.PAGESIZE, mmap.MAP_PRIVATE, offset=USED_OFFSET) as page):
+        equal(ctypes.CDLL(None).mincore(ctypes.byref(ctypes.c_char.from_buffer(page)), ctypes.c_size_t(mmap.PAGESIZE),
+                                        ctypes.byref(state)), 0, "the result of mincore()")
+    return bool(state.value & 1)
+
+
+@archives("flag", but=WITHOUT_WORKING_SET)
+def test_flag_reads_the_working_set(product, archive, own_network):
+    name = unpack_flag(archive)
+    with start_with_flag(product.program) as line:
+        contains(skip_without_criu(line), f"restored {name}@1 in ")
+        wait_until(is_used_page_cached, "the page that the source has used")
+
+
+@pytest.mark.long
+@archives("flag", but=WITHOUT_WORKING_SET)
+def test_nothing_but_the_working_set_reads_that_page(product, archive, own_network):
+    name = unpack_flag(archive)
+    rewrite_manifest(ROOT / name / "versions/1", lambda manifest: manifest.pop("working_set"))
+    with start_with_flag(product.program) as line:
+        contains(skip_without_criu(line), f"restored {name}@1 in ")
+        equal(is_used_page_cached(), False)
 
 
 @archives("flag", only="5a6e6ebc")
@@ -255,6 +312,7 @@ def test_flag_replaces_a_snapshot_without_a_complete_record(product, archive, ow
     equal([one["reference"] for one in product.call("list")["snapshots"]], [f"{name}@2"])
 
 
+@pytest.mark.long(but=[LAST])
 @archives("flag")
 def test_flag_remembers_a_failed_save(product, archive, own_network):
     # The release has set a pause of 16 minutes, which begins anew here.
@@ -282,7 +340,7 @@ def save_suspension(record):
     path.write_text(json.dumps(record))
 
 
-@pytest.mark.long(but=["release-a73e5401", "release-5a6e6ebc"])
+@pytest.mark.long(but=["release-a73e5401", LAST])
 @archives("suspended")
 def test_suspended_by_the_driver(product, driver, archive, folder):
     old_root = unpack(archive, folder) / "root"
@@ -298,7 +356,7 @@ def test_suspended_by_the_driver(product, driver, archive, folder):
     workload.expect(1)
 
 
-@pytest.mark.long(but=["release-a73e5401", "release-5a6e6ebc"])
+@pytest.mark.long(but=["release-a73e5401", LAST])
 @archives("suspended")
 def test_suspended_into_files(product, driver, archive, folder):
     # The memory belongs to a process that is gone. A resume reads it all the same, for the rest of the tree.
@@ -316,6 +374,7 @@ def test_suspended_into_files(product, driver, archive, folder):
     equal((listed(product)["direct"]["state"], os.listdir(files)), ("running", []))
 
 
+@pytest.mark.long(but=["release-6ff8112", LAST])
 @archives("container")
 def test_container_is_read(product, archive):
     unpack(archive)
@@ -324,7 +383,7 @@ def test_container_is_read(product, archive):
     product.call("verify", "container")
 
 
-@pytest.mark.long(but=["release-6ff8112", "release-5a6e6ebc"])
+@pytest.mark.long(but=["release-6ff8112", LAST])
 @archives("container")
 @pytest.mark.skipif(not shutil.which("runc"), reason="needs runc")
 def test_container_is_restored(product, archive):
