@@ -150,7 +150,7 @@ class History:
             check(is_saved or may_skip or not may_save, "expected a save")
         self.unused_saves = 0 if is_restored else self.unused_saves + is_saved
         return (is_restored or is_saved) and not (has_written or has_flagged_written
-                                                  or self.deployment.rotated_log in created)
+                                                  or os.path.normpath(self.deployment.rotated_log) in created)
 
     def change(self):
         if self.chance.random() < 0.08:

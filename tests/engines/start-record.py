@@ -267,7 +267,10 @@ def test_the_script_of_an_engine_has_inputs_like_any_other(machine, home, step, 
     ("known = read('tmp/shop/state') if os.path.exists('tmp/shop/state') else ''",
      "pathlib.Path('tmp/shop/state').write_text(known + 'a')"),
     ("state = open('tmp/shop/state', 'a+'); state.seek(0); known = state.read(); state.close()",
-     "pathlib.Path('tmp/shop/state').write_text(known + 'a')")], ids=["listed", "missed", "created"])
+     "pathlib.Path('tmp/shop/state').write_text(known + 'a')"),
+    # The start has made the page dirty, so a later write changes no time.
+    ("state = open('tmp/shop/state', 'a+b'); state.truncate(2); pages = mmap.mmap(state.fileno(), 2); pages[1] = 1;"
+     "known = 'a' * pages[0]", "pages.write(b'\\1')")], ids=["listed", "missed", "created", "mapped"])
 @pytest.mark.long(but=["created"])
 def test_state_in_a_temporary_folder_that_the_start_has_created(machine, home, start, order):
     shell(home, "mkdir tmp")
@@ -296,6 +299,16 @@ metrics = open(tempfile.mkdtemp() + '/counter', 'a+')
     shell(home, "rm -r tmp/*")
     for _ in "after the reboot", "once more":
         expect_restored(machine, *command, **more)
+
+
+@pytest.mark.long
+def test_a_temporary_folder_that_the_start_empties(machine, home):
+    shell(home, "mkdir -p tmp/metrics; touch tmp/metrics/counter")
+    command = server(machine, "import shutil; shutil.rmtree('tmp/metrics'); os.mkdir('tmp/metrics');"
+                              "counter = open('tmp/metrics/counter', 'a+')", "print(1, file=counter, flush=True)")
+    more = {"cwd": home, "variables": {"TMPDIR": str(home / "tmp")}}
+    expect_saved(machine, *command, **more)
+    expect_restored(machine, *command, **more)
 
 
 def write_weights(path):
@@ -408,10 +421,14 @@ os.path.exists('off\\033'); os.mkdir('tmp/work'); log = open('log', 'a')
     check(re.search(rf"\nmissing +looked for +{home}/off\\x1b\n", text), text[-2000:])
 
 
-def test_a_first_start_does_not_stand_for_the_later_ones(machine, home):
-    command = server(machine, "first = not os.path.exists('mark'); first and open('mark', 'w').close()", "first")
+@pytest.mark.parametrize("start", ["first = not os.path.exists('mark'); first and open('mark', 'w').close()",
+                                   "try: first = not open('mark', 'x').close()\nexcept OSError: first = False"],
+                         ids=["looks", "exclusive"])
+@pytest.mark.long(but=["looks"])
+def test_a_first_start_does_not_stand_for_the_later_ones(machine, home, start):
+    command = server(machine, start, "first")
     contains(expect_unsaved(machine, *command, why=f"{home}/mark was created by the start", cwd=home),
-             "The next start tries again")
+             "The next start tries again", "`mayDiffer`")
     equal(expect_saved(machine, *command, cwd=home), False)
     equal(expect_restored(machine, *command, cwd=home), False)
 
@@ -468,6 +485,15 @@ def test_a_start_that_uses_the_name_of_its_machine(machine, home):
     equal(expect_saved(machine, *command, **on("gpu-a")), "chat")
     equal(expect_restored(machine, *command, **on("gpu-a")), "chat")
     equal(expect_saved(machine, *command, why=f"gpu-a in {home}/gpu-a.json", **on("gpu-b")), "embeddings")
+
+
+@pytest.mark.long
+def test_an_installed_file_may_be_called_like_the_machine(machine, home):
+    write(home / "site-packages/gpu.py", "")
+    command = server(machine, "read('site-packages/g' + 'pu.py')", "''")
+    for name, expect in ("gpu", expect_saved), ("other", expect_restored):
+        expect(machine, *command, cwd=home,
+               before=("unshare", "--uts", "sh", "-c", f'hostname {name}; exec "$@"', "sh"))
 
 
 def test_a_start_whose_recorder_is_late_is_not_saved(machine, home):

@@ -53,11 +53,12 @@ static enum path_demand choose_for_own(const char *path, unsigned facts)
 
     if (facts & FACT_READ)
         return DEMAND_AS_FOUND;
-    if (!(facts & FACT_FILE))
+    if (!(facts & FACT_FILE)) /* Go and Python look for each folder that they make sure of */
         return DEMAND_AS_LEFT;
     /* Nothing shows what the program does when it finds the file, as with a mark of the first
      * start. But a download is what it has wanted to find. */
-    if (facts & FACT_MISSED)
+    if (facts & FACT_MISSED ||
+        (facts & FACT_EXCLUSIVE && !(facts & (FACT_PRIVATE | FACT_OPEN | FACT_APPENDED))))
         return facts & FACT_READ_BACK || path_is_cached(path, facts) ? DEMAND_AS_LEFT
                                                                      : DEMAND_NEVER;
     if (facts & FACT_WOULD_FIND) /* a later start would append again, and read more */
@@ -160,6 +161,10 @@ json_t *path_rule_apply(json_t *entry, const char *path, unsigned facts, struct 
     else if (rule.demand != DEMAND_NOTHING && !is_bare &&
              (has_contents || json_object_get(entry, "type") || json_object_get(entry, "bytes")))
         chosen = json_copy(entry);
+    if (facts & FACT_OWN && facts & FACT_MAPPED) { /* such writes may leave its times */
+        (void)json_object_del(chosen, "stamp");
+        (void)json_object_del(chosen, "ctime");
+    }
     (void)json_object_set_new(chosen, "facts", json_integer(facts));
     for (size_t i = 0; i < sizeof members / sizeof *members; i++)
         if (members[i].is_set)

@@ -77,14 +77,14 @@ static bool is_listed_for_imports(const struct start_list *list, const struct lo
 }
 
 /* Whether the start has created a file that the next one would find by a listing, as a database its
- * journals. A compiler lists the temporary folder. */
+ * journals. A compiler lists the temporary folder, and some programs list one to empty it. */
 static bool is_found_by_listing(const struct start_list *list, const struct lookup *lookup)
 {
     CLEANUP(free_ptr) char *parent = path_parent(lookup->path);
     const struct lookup *folder = lookups_find(list->lookups, parent);
 
-    return folder && folder->names && !is_listed_for_imports(list, folder) &&
-           !read_names_is_temporary(list->names, parent) &&
+    return folder && folder->names && !has_use(lookup, LOOKUP_REMOVED) &&
+           !is_listed_for_imports(list, folder) && !read_names_is_temporary(list->names, parent) &&
            (!lookup->born || lookup->born > list->lookups->since - LOOKUP_TICK_NSEC);
 }
 

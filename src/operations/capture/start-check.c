@@ -13,6 +13,7 @@
 #include "host/compare/read-list.h"
 #include "host/compare/table.h"
 #include "host/reads/rules.h"
+#include "host/state/exemptions.h"
 #include "host/workload/own-files.h"
 #include "operations/capture/access.h"
 #include "operations/capture/start-record.h"
@@ -100,7 +101,7 @@ static int refuse_unmatchable(const struct capture *capture, const json_t *docum
                               const struct read_findings *findings, struct error *error)
 {
     CLEANUP(free_ptr) char *open = NULL, *advice = NULL;
-    bool are_all_first = true;
+    bool are_all_first = true, has_own = false;
     size_t row = 0;
 
     for (size_t k = 0; k < LISTS; k++) {
@@ -114,11 +115,15 @@ static int refuse_unmatchable(const struct capture *capture, const json_t *docum
                 continue;
             if (facts & FACT_OWN && facts & FACT_OPEN && !(facts & FACT_APPENDED) && !open)
                 open = read_file_real_path(entry);
-            are_all_first &= !(facts & FACT_OWN) || facts & FACT_MISSED;
+            are_all_first &= !(facts & FACT_OWN) || facts & (FACT_MISSED | FACT_EXCLUSIVE);
+            has_own |= (facts & FACT_OWN) != 0;
         }
     }
     if (open)
         advice = text_format("Let the program open %s only after it is ready", open);
+    else if (are_all_first && has_own) /* unless the program removes it, as a pid file */
+        advice =
+            text_format("The next start tries again, or add it to %s", name_way_to_allow(capture));
     else if (are_all_first)
         advice = text_copy("The next start tries again");
     else
@@ -179,7 +184,9 @@ static json_t *find_machine_uses(const struct capture *capture, const json_t *do
             CLEANUP(free_ptr)
             char *path = json_read_name(json_object_get(json_array_get(list, i), "path"));
 
-            machine_names_search(names, path, path, uses);
+            /* A package has the same files everywhere, also one called gpu.py. */
+            if (path && !exemption_find(EXEMPT_INSTALLED, path))
+                machine_names_search(names, path, path, uses);
         }
     }
     for (size_t i = 0; i < tree->count && !may_arguments_differ(capture->request->reads); i++)

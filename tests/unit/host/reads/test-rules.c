@@ -61,10 +61,10 @@ static const struct {
     {"/tmp/tmp_uploads/state", KEPT | SAVED, DEMAND_AS_LEFT, OPTIONAL},
     /* Locks. */
     {"/app/a.lock", WROTE | FACT_MISSED, DEMAND_NEVER, NEEDED},
-    {"/app/a.pid", LOCKED, DEMAND_AS_LEFT, NEEDED},
+    {"/app/a.pid", LOCKED, DEMAND_NEVER, NEEDED},
     {"/app/a.pid", WROTE, DEMAND_AS_LEFT, OPTIONAL},
-    {"/app/a.lock", LOCKED | FACT_OF_ENGINE, DEMAND_NOT_TAKEN, NEEDED},
-    {"/tmp/a.lock", LOCKED | SAVED, DEMAND_NOT_TAKEN, OPTIONAL},
+    {"/app/a.lock", LOCKED | WRITING | FACT_OF_ENGINE, DEMAND_NOT_TAKEN, NEEDED},
+    {"/tmp/a.lock", LOCKED | SAVED, DEMAND_NEVER, OPTIONAL},
     {"/tmp/a.lock", LOCKED | SAVED | WRITING, DEMAND_NOT_TAKEN, NEEDED},
     {"/tmp/scratch", LOCKED | SAVED | WRITING | FACT_PRIVATE, DEMAND_NOT_TAKEN, OPTIONAL},
     {"/root/.cache/a.lock", LOCKED | WRITING, DEMAND_NOT_TAKEN, NEEDED},
