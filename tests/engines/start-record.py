@@ -248,8 +248,9 @@ def test_an_engine_ignores_other_files_in_its_working_directory(machine, home):
 @pytest.mark.long
 @pytest.mark.parametrize("step, change, why", [("ls *.gguf", "touch b.gguf", "b.gguf is new"),
                                                ("touch env; . ./env", "echo A=2 > env", "env has changed"),
+                                               ("test -e a.gguf && touch a.gguf", "rm a.gguf", "a.gguf is gone"),
                                                ("cat token", "echo b > token", "token has changed")],
-                         ids=["lists", "touches", "token"])
+                         ids=["lists", "touches", "marks", "token"])
 def test_the_script_of_an_engine_has_inputs_like_any_other(machine, home, step, change, why):
     shell(home, "touch a.gguf; echo A=1 > env; echo a > token")
     script = machine.folder / "serve"

@@ -115,7 +115,7 @@ static const char *explain_absence(const char *path, unsigned facts)
         return NULL;
     if (facts & (FACT_OPEN | FACT_IN_SNAPSHOT))
         return "a restore creates it";
-    if (facts & FACT_TEMPORARY)
+    if (facts & FACT_TEMPORARY && (facts & FACT_NEW_FOR_COPY || !(facts & FACT_WOULD_FIND)))
         return "temporary";
     if (facts & FACT_ABOVE_OPTIONAL)
         return "its files may be missing";

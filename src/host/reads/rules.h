@@ -18,7 +18,7 @@ enum path_fact {
     FACT_APPENDED = 1 << 3,   /* its first change was to append */
     FACT_GROWN = 1 << 4,      /* it has appended to it, and read it back, and it has contents */
     FACT_MISSED = 1 << 5,     /* it has looked for it, and not found it */
-    FACT_WOULD_FIND = 1 << 6, /* it has listed its folder, or read it without emptying it first */
+    FACT_WOULD_FIND = 1 << 6, /* it has listed its folder, or used it without emptying it */
     FACT_ENSURED = 1 << 7,    /* it is temporary and empty, and the start would have created it */
     FACT_PREPARED = 1 << 8,   /* it has made sure of this folder, and has used no file in it */
     FACT_FILE = 1 << 9,

@@ -92,7 +92,7 @@ static bool is_found_by_listing(const struct start_list *list, const struct look
 static bool is_ensured(const struct start_list *list, const struct lookup *lookup)
 {
     if (S_ISREG(lookup->mode))
-        return has_use(lookup, LOOKUP_KEPT) && lookup->bytes == 0 &&
+        return has_use(lookup, LOOKUP_KEPT) && has_use(lookup, LOOKUP_READ) && lookup->bytes == 0 &&
                read_names_find_temporary(list->names, lookup->path) > 0;
     return json_array_size(lookup->names) == 0 && !json_object_get(list->present, lookup->path) &&
            json_object_get(list->temporary->folders, lookup->path);
@@ -105,6 +105,10 @@ static unsigned gather_facts(const struct start_list *list, const struct lookup 
     const bool is_missed = has_use(lookup, LOOKUP_MISSED);
     const bool was_there = lookup->contents && !is_moved && !(is_missed && is_own);
     const bool is_read_back = !was_there && has_use(lookup, LOOKUP_READ | LOOKUP_READ_BACK);
+    /* As after touch(1). A logger looks at its file, too. */
+    const bool keeps_input =
+        has_use(lookup, LOOKUP_KEPT) &&
+        (is_read_back || (has_use(lookup, LOOKUP_FOUND) && !has_use(lookup, LOOKUP_APPENDED)));
     const struct {
         enum path_fact fact;
         bool is_true;
@@ -117,9 +121,7 @@ static unsigned gather_facts(const struct start_list *list, const struct lookup 
                          lookup->modified >= list->lookups->since - LOOKUP_TICK_NSEC},
         {FACT_MISSED, is_missed},
         {FACT_WOULD_FIND,
-         has_use(lookup, LOOKUP_OWN)
-             ? (has_use(lookup, LOOKUP_KEPT) && is_read_back) || is_found_by_listing(list, lookup)
-             : is_moved},
+         has_use(lookup, LOOKUP_OWN) ? keeps_input || is_found_by_listing(list, lookup) : is_moved},
         {FACT_ENSURED, is_ensured(list, lookup)},
         {FACT_PREPARED, S_ISDIR(lookup->mode) && !lookup->has_used_files &&
                             has_use(lookup, LOOKUP_OWN | LOOKUP_ENSURED)},

@@ -51,6 +51,8 @@ static const struct {
     {"/tmp/state", READ | FACT_OWN | FACT_TEMPORARY, DEMAND_AS_FOUND, NEEDED},
     {"/app/a.db", WROTE | FACT_READ_BACK | WRITING, DEMAND_AS_LEFT, OPTIONAL},
     {"/app/a.db", WROTE | FACT_READ_BACK | WRITING | FACT_DATABASE, DEMAND_AS_LEFT, NEEDED},
+    {"/tmp/env", KEPT | FACT_TEMPORARY, DEMAND_AS_LEFT, NEEDED},
+    {"/tmp/env", KEPT | FACT_TEMPORARY | FACT_NEW_FOR_COPY, DEMAND_AS_LEFT, OPTIONAL},
     /* Those that the snapshot has. */
     {"/tmp/a/scratch", WROTE | FACT_READ_BACK | SAVED, DEMAND_NOTHING},
     {"/tmp/a/state", KEPT | SAVED, DEMAND_AS_LEFT, OPTIONAL},
