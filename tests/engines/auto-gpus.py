@@ -4,7 +4,7 @@ import json
 
 import pytest
 from auto_start import PORT, Start, expect_restored, expect_saved, expect_unsaved, request, running, vllm
-from machine_gpus import install, uuids
+from machine_gpus import DRIVER_FILE, install, uuids
 
 from harness import contains, equal, program, read, tree
 
@@ -42,7 +42,7 @@ def save_with_memory(machine, gpus, used, *options):
 @pytest.mark.long
 def test_a_gpu_without_room_for_the_cache_costs_no_restore(machine):
     (gpu,) = uuids("a")
-    free_cache = ["sed", "-i", "s/ 900$/ 300/", str(machine.folder / "driver.pid")]
+    free_cache = ["sed", "-i", "s/ 900$/ 300/", str(machine.folder / DRIVER_FILE)]
     pause = {"name": "own", "prepare": [{"exec": {"command": free_cache}}], "wake": [{"exec": {"command": ["true"]}}]}
     profile = machine.folder / "profile.json"
     profile.write_text(json.dumps({"extends": "vllm", "pause": [pause]}))
