@@ -306,8 +306,9 @@ def test_refusals(setup):
     contains(done.stderr, "--base IMAGE")
     done = setup.build("operator", check=False)
     contains(done.stderr, "there is no target operator")
-    empty = setup.directory / "empty/usr/local/lib/stasis/criu"
-    empty.mkdir(parents=True)
+    only_criu = setup.directory / "empty/usr/local/lib/stasis/criu"
+    only_criu.parent.mkdir(parents=True)
+    only_criu.symlink_to(setup.install() / "usr/local/lib/stasis/criu")
     done = setup.run(SOURCE / "tools/build-images", "--installed", setup.directory / "empty", "cli",
                      "--storage", setup.storage, check=False)
     equal(done.returncode, 1, "status")
